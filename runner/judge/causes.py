@@ -17,8 +17,10 @@ def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
 
     If only the members' conjunction is violated, each member that failed at some time is a cause.
     """
-    pairs = list(zip(window.members, members, strict=True))
-    blamed = [(track, result) for track, result in pairs if result.answer is Answer.VIOLATED] or pairs
+    member_results = list(zip(window.members, members, strict=True))
+    blamed = [
+        (track, result) for track, result in member_results if result.answer is Answer.VIOLATED
+    ] or member_results
     return tuple(dict.fromkeys(cause for track, result in blamed for cause in _causes(track, result)))
 
 
@@ -32,14 +34,21 @@ def subject(leaf: Is | Named) -> Cause:
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
+    """Return the causes of one member's failure, each labelled with its condition, fact and pattern."""
     if (failure := _failure(track, result.failed_at)) is None:
         return []
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
     subjects = [subject(leaf) for leaf in leaves(track.that)]
     return [
-        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern, reason=failure.reason)
-        for of in subjects
-        for one in details
+        replace(
+            detail,
+            condition=condition.condition,
+            fact=condition.fact,
+            pattern=condition.pattern,
+            reason=failure.reason,
+        )
+        for condition in subjects
+        for detail in details
     ]
 
 
@@ -47,5 +56,9 @@ def _failure(track: Track, at: float | None) -> Finding | None:
     """Return the failure at a time, or else the last one."""
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None
-    failures = [mark for mark in track.marks if mark.answer is Answer.VIOLATED]
-    return next((m.finding for m in failures if m.t == at), failures[-1].finding) if failures else None
+    failures = [sample for sample in track.marks if sample.answer is Answer.VIOLATED]
+    return (
+        next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)
+        if failures
+        else None
+    )

@@ -47,21 +47,26 @@ def container_failures(
         elif event["event"] == "container_gap":
             text = f"a container's failure may have been missed {_when(event['t'], zero)}: {event['text']}"
             gaps.append(ContainerFailure("unwatched", event["t"] - (zero or 0.0), text))
-    failures = [_failure(own, deploy, zero) for own in attempts.values() if any(e["failed"] for e in own)]
+    failures = [
+        _failure(container_events, deploy, zero)
+        for container_events in attempts.values()
+        if any(attempt["failed"] for attempt in container_events)
+    ]
     return (*failures, *gaps[:1])
 
 
 def unexcused(failures: Iterable[ContainerFailure]) -> tuple[ContainerFailure, ...]:
     """Return the failures that prevent *held* and *launch*."""
-    return tuple(one for one in failures if not one.excuse)
+    return tuple(failure for failure in failures if not failure.excuse)
 
 
 def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident]:
-    """Yield the other failures, which reports show as warnings."""
-    return (Incident("container", one.at_s, (), one.text) for one in failures if one.excuse)
+    """Yield the excused failures as incidents, which reports show as warnings."""
+    return (Incident("container", failure.at_s, (), failure.text) for failure in failures if failure.excuse)
 
 
 def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+    """Summarize one container's events as its first failure, with an excuse if one applies."""
     failed = [event for event in events if event["failed"] and not event.get("unfinished")]
     if not failed:
         return _unfinished(events[-1], deploy, zero)
@@ -83,6 +88,7 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
 
 
 def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+    """Describe a container that was still running, with an excuse if one applies."""
     name, owner, kind = event["name"], event["owner"], event["kind"]
     excuse: Excuse = "" if kind in TASKS else "long_running"
     if not excuse and deploy and deploy.allows_failure(name, owner):
@@ -95,6 +101,7 @@ def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None
 
 
 def _subject(event: ContainerEvent) -> str:
+    """Name a container with its kind and owner, for messages."""
     path = "/".join(filter(None, (event["owner"], event["name"])))
     return f"{_LABELS.get(event['kind'], 'container')} '{path}'"
 

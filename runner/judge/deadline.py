@@ -22,40 +22,41 @@ POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
 def resolve_deadline(window: Window, track: Track) -> Resolution:
     """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
     frame = window.frame
-    marks = _dated(track.marks, frame)
-    if forbidden := _forbidden_event(track, marks):
-        return _violated(f"{_at(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
-    span = frame.opens, max([window.end, *(mark.t for mark in marks[-1:])])
-    counted = rules.without_excused_gaps(marks, [span], window.expectation.missing, frame.sample_s)
+    samples = _corrected_for_poll_times(track.marks, frame)
+    if forbidden := _forbidden_event(track, samples):
+        return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
+    span = frame.opens, max([window.end, *(sample.t for sample in samples[-1:])])
+    counted = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
     hold = follow(frame.new_hold(), counted)
     if hold.complete and hold.start is not None:
         return (
             _not_seen_to_last(frame, counted, hold.start)
             or _events_missed(frame, track)
-            or _masked(window, hold.start)
+            or _masked_by_later_fault(window, hold.start)
             or _recovered(window, track, counted, hold)
         )
-    bad = [mark for mark in marks if mark.answer is Answer.VIOLATED]
-    possible = follow(frame.new_hold(), _optimistic(marks, frame))
-    if bad and (possible.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted))):
-        return _relapsed(window, marks, hold.relapse) if hold.relapse else _missed(window, marks)
+    failures = [sample for sample in samples if sample.answer is Answer.VIOLATED]
+    # It is violated only if it failed even on the best reading of the gaps, or was still failing at the end.
+    best_case = follow(frame.new_hold(), _best_case(samples, frame))
+    if failures and (best_case.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted))):
+        return _relapsed(window, samples, hold.relapse) if hold.relapse else _missed(window, samples)
     if frame.cut_short:
         incomplete = window.incomplete()
         return incomplete._replace(
-            reason=incomplete.reason + (f"; last seen: {marks[-1].finding.reason}" if marks else "")
+            reason=incomplete.reason + (f"; last seen: {samples[-1].finding.reason}" if samples else "")
         )
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
-    gaps = [mark for mark in (*counted, *marks) if mark.is_gap]
-    gaps = gaps or [mark for mark in marks if mark.finding.neutral]
-    if marks and not gaps:
+    gaps = [sample for sample in (*counted, *samples) if sample.is_gap]
+    gaps = gaps or [sample for sample in samples if sample.finding.neutral]
+    if samples and not gaps:
         return unknown("the deadline fell between two observations", POLL_MORE)
     return rules.nothing_examined(gaps)
 
 
 def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
     """Check a recovery that began at ``start`` for a relapse; return None if there is none."""
-    hold = follow(window.frame.new_hold(), (mark for mark in marks if mark.t >= start))
+    hold = follow(window.frame.new_hold(), (sample for sample in marks if sample.t >= start))
     if hold.complete or hold.relapse is None:
         return _not_seen_to_last(window.frame, marks, start)
     if window.frame.cut_short and not track.is_irreversible:
@@ -63,10 +64,17 @@ def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: 
     return _relapsed(window, marks, hold.relapse)
 
 
-def _forbidden_event(track: Track, marks: Sequence[SampleResult]) -> SampleResult | None:
+def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleResult | None:
     """Return the first report of a crash, conflict or the like. Neither time nor a fault excuses it."""
-    tail = _tail(marks) if track.is_irreversible else []
-    return next((m for m in tail if m.answer is Answer.VIOLATED and m.finding.silent_since is None), None)
+    tail = _tail(samples) if track.is_irreversible else []
+    return next(
+        (
+            sample
+            for sample in tail
+            if sample.answer is Answer.VIOLATED and sample.finding.silent_since is None
+        ),
+        None,
+    )
 
 
 def _events_missed(frame: Frame, track: Track) -> Resolution | None:
@@ -76,19 +84,24 @@ def _events_missed(frame: Frame, track: Track) -> Resolution | None:
     return None
 
 
-def _not_seen_to_last(frame: Frame, marks: Sequence[SampleResult], start: float) -> Resolution | None:
+def _not_seen_to_last(frame: Frame, samples: Sequence[SampleResult], start: float) -> Resolution | None:
     """Return unknown if a gap could hide a relapse that ended too late, or not at all."""
-    for run in rules.runs([m for m in marks if m.t > start], lambda m: m.answer is not Answer.HELD):
-        gap = next((mark.finding for mark in run if mark.is_gap), None)
-        if gap is None or not exceeds_resolution(frame.disturbed - run[0].t, frame.sample_s):
+    for interruption in rules.runs(
+        [sample for sample in samples if sample.t > start], lambda sample: sample.answer is not Answer.HELD
+    ):
+        gap = next((sample.finding for sample in interruption if sample.is_gap), None)
+        if gap is None or not exceeds_resolution(frame.disturbed - interruption[0].t, frame.sample_s):
             continue
-        seen_again = next((m.t for m in marks if m.t > run[0].t and m.answer is Answer.HELD), inf)
-        if seen_again > frame.limit + frame.sample_s:
-            return unknown(f"met {_at(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
+        next_met_at = next(
+            (sample.t for sample in samples if sample.t > interruption[0].t and sample.answer is Answer.HELD),
+            inf,
+        )
+        if next_met_at > frame.limit + frame.sample_s:
+            return unknown(f"met {_when(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
     return None
 
 
-def _masked(window: Window, start: float) -> Resolution | None:
+def _masked_by_later_fault(window: Window, start: float) -> Resolution | None:
     """Return unknown if the condition was met only without nodes that another fault had stopped."""
     if nodes := sorted(node for node, t in window.stopped_unrecovered.items() if t <= start):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
@@ -96,21 +109,21 @@ def _masked(window: Window, start: float) -> Resolution | None:
     return None
 
 
-def _tail(marks: Sequence[SampleResult]) -> list[SampleResult]:
+def _tail(samples: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the sample results since the condition was last met."""
-    return [*takewhile(lambda mark: mark.answer is not Answer.HELD, reversed(marks))][::-1]
+    return [*takewhile(lambda sample: sample.answer is not Answer.HELD, reversed(samples))][::-1]
 
 
-def _fails_at_the_end(frame: Frame, marks: Sequence[SampleResult]) -> bool:
+def _fails_at_the_end(frame: Frame, samples: Sequence[SampleResult]) -> bool:
     """Return whether the window ends with a failure that is too long to be a transient."""
-    tail = _tail(marks)
-    bad = [mark for mark in tail if mark.answer is Answer.VIOLATED]
-    if not bad or tail[-1].is_gap or bad[-1].t < frame.limit:
+    tail = _tail(samples)
+    failures = [sample for sample in tail if sample.answer is Answer.VIOLATED]
+    if not failures or tail[-1].is_gap or failures[-1].t < frame.limit:
         return False
-    return exceeds_resolution(min(bad[-1].t, frame.disturbed) - bad[0].t, frame.sample_s)
+    return exceeds_resolution(min(failures[-1].t, frame.disturbed) - failures[0].t, frame.sample_s)
 
 
-def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
+def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """Correct sample results for the time at which their facts were polled.
 
     A failure from an outdated poll becomes unknown unless another failure follows it. A result that was still
@@ -118,7 +131,7 @@ def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """
     dated: list[SampleResult] = []
     failure: Finding | None = None
-    for t, finding in reversed(marks):
+    for t, finding in reversed(samples):
         if finding.early and failure is not None:
             finding = failure
         elif finding.answer is not Answer.VIOLATED:
@@ -139,60 +152,71 @@ def _is_outdated(t: float, finding: Finding, frame: Frame) -> bool:
     )
 
 
-def _optimistic(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
-    """Assume that the condition was met whenever it was unobserved, except briefly between two failures."""
+def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
+    """Return the sample results on the assumption that the condition was met whenever it was unobserved.
+
+    A brief gap between two failures is not filled. A deadline that is missed even so was certainly missed.
+    """
     assumed: list[SampleResult] = []
     previous = SampleResult(frame.opens, _ASSUMED)
-    waited = False
-    for mark in marks:
-        if mark.answer is Answer.UNKNOWN:
-            waited = True
+    had_gap = False
+    for sample in samples:
+        if sample.answer is Answer.UNKNOWN:
+            had_gap = True
             continue
-        waited |= mark.t - previous.t > 1.5 * frame.sample_s  # a sample is missing
-        long = exceeds_resolution(mark.t - previous.t, frame.sample_s)
-        polled = previous.finding.polled if previous.answer is Answer.VIOLATED else None
-        if polled is not None and mark.answer is Answer.HELD:  # it may have recovered right after that poll
+        had_gap |= sample.t - previous.t > 1.5 * frame.sample_s  # a sample is missing
+        is_long_gap = exceeds_resolution(sample.t - previous.t, frame.sample_s)
+        failure_polled_at = previous.finding.polled if previous.answer is Answer.VIOLATED else None
+        # It may have recovered right after that poll.
+        if failure_polled_at is not None and sample.answer is Answer.HELD:
             assumed.append(
-                SampleResult(max(polled + frame.sample_s, _last_sampled_failure(assumed)), mark.finding)
+                SampleResult(
+                    max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed)), sample.finding
+                )
             )
-        elif long or (waited and mark.answer is Answer.HELD):
-            times = (previous.t + EPSILON * 2, mark.t) if long else (previous.t + frame.sample_s,)
-            filler = _ASSUMED if long else mark.finding
+        elif is_long_gap or (had_gap and sample.answer is Answer.HELD):
+            times = (previous.t + EPSILON * 2, sample.t) if is_long_gap else (previous.t + frame.sample_s,)
+            filler = _ASSUMED if is_long_gap else sample.finding
             assumed += [SampleResult(t, filler) for t in times]
-        elif waited and previous.answer is Answer.HELD and previous.t > frame.opens:
-            assumed.append(SampleResult(mark.t - frame.sample_s, previous.finding))
-        assumed.append(mark)
-        previous, waited = mark, False
+        elif had_gap and previous.answer is Answer.HELD and previous.t > frame.opens:
+            assumed.append(SampleResult(sample.t - frame.sample_s, previous.finding))
+        assumed.append(sample)
+        previous, had_gap = sample, False
     return [*assumed, SampleResult(previous.t + frame.sample_s, _ASSUMED)]
 
 
-def _last_sampled_failure(marks: Sequence[SampleResult]) -> float:
-    failures = (m.t for m in marks if m.answer is Answer.VIOLATED and m.finding.polled is None)
+def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
+    """Return the time of the last failure on facts that come with every sample; 0 if there is none."""
+    failures = (
+        sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.finding.polled is None
+    )
     return max(failures, default=0.0)
 
 
-def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold: Hold) -> Resolution:
-    finding = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
+def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], hold: Hold) -> Resolution:
+    """Return the held result of a recovery, with its start time and caveats."""
+    finding = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
     # The times of a list's recovery are those of its conjunction.
-    caveats = finding.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
+    caveats = finding.caveats + (_timing_caveats(window, samples, hold) if track is window.joint else ())
     start = hold.start or 0.0
-    observed = follow(window.frame.new_hold(), (mark for mark in marks if not mark.is_gap))
+    observed = follow(window.frame.new_hold(), (sample for sample in samples if not sample.is_gap))
     if track is window.joint and observed.start is not None and observed.start < start:
         caveats += (
-            f"it may have recovered {_at(window.frame, observed.start)}, before a gap in the samples",
+            f"it may have recovered {_when(window.frame, observed.start)}, before a gap in the samples",
         )
-    text = f"holds from {_at(window.frame, start)}"
+    text = f"holds from {_when(window.frame, start)}"
     return Resolution(Answer.HELD, text, start, 0.0, coverage=finding.coverage, caveats=caveats)
 
 
-def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
+def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
+    """Return the caveats of a recovery: earlier relapses, brief or excused failures, and an early end."""
     frame, start = window.frame, hold.start or 0.0
     caveats: tuple[str, ...] = ()
     if hold.relapse:
-        caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
-    relapses = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
+        caveats += (f"the condition was first met {_when(frame, hold.relapse.met_at)}, but did not last",)
+    relapses = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
     if brief := [t for t in relapses if t < frame.disturbed]:
-        caveats += (f"the condition failed again in {len(brief)} samples, first {_at(frame, brief[0])}",)
+        caveats += (f"the condition failed again in {len(brief)} samples, first {_when(frame, brief[0])}",)
     if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
         excused = len(relapses) - len(brief)
         caveats += (
@@ -205,41 +229,50 @@ def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -
     return caveats
 
 
-def _missed(window: Window, marks: Sequence[SampleResult]) -> Resolution:
+def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
     """Describe a missed deadline."""
-    frame, failure = window.frame, _at_deadline(window.frame, marks)
-    met = rules.runs(marks, lambda mark: mark.answer is Answer.HELD)
-    longest = max((run[-1].t - run[0].t for run in met if run[0].t <= frame.limit + EPSILON), default=0.0)
+    frame, failure = window.frame, _failure_at_deadline(window.frame, samples)
+    met_periods = rules.runs(samples, lambda sample: sample.answer is Answer.HELD)
+    longest = max(
+        (run[-1].t - run[0].t for run in met_periods if run[0].t <= frame.limit + EPSILON), default=0.0
+    )
     held_text = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
     if longest >= frame.hold_s > 0:
         held_text = " (progress did not last)"
     text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held_text}"
-    return _violated(f"{text}: {failure.finding.reason}{_later(window)}", failure)
+    return _violated(f"{text}: {failure.finding.reason}{_late_recovery_text(window)}", failure)
 
 
-def _relapsed(window: Window, marks: Sequence[SampleResult], lost: Relapse) -> Resolution:
+def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) -> Resolution:
     """Describe a recovery that did not last, and was not repeated by the deadline."""
     frame = window.frame
-    since = [mark for mark in marks if mark.t >= lost.lost_at]
-    failure = _at_deadline(frame, since)
-    until = next((mark.t for mark in since if mark.answer is Answer.HELD), None)
-    end = "the end of the window" if until is None else f"{until - frame.opens:.1f} s"
+    after_loss = [sample for sample in samples if sample.t >= lost.lost_at]
+    failure = _failure_at_deadline(frame, after_loss)
+    met_again_at = next((sample.t for sample in after_loss if sample.answer is Answer.HELD), None)
+    end = "the end of the window" if met_again_at is None else f"{met_again_at - frame.opens:.1f} s"
     text = (
-        f"met {_at(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}: "
+        f"met {_when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}: "
         f"{failure.finding.reason}"
     )
-    last = max(mark.t for mark in since if mark.answer is Answer.VIOLATED)
-    if cause := next((d.fault for d in frame.others.disturbances if d.explains(lost.lost_at, last)), ""):
+    last_failure = max(sample.t for sample in after_loss if sample.answer is Answer.VIOLATED)
+    if cause := next(
+        (
+            disturbance.fault
+            for disturbance in frame.others.disturbances
+            if disturbance.explains(lost.lost_at, last_failure)
+        ),
+        "",
+    ):
         return unknown(f"{text}; '{cause}' may have caused that", f"add '{cause}' to 'despite'")
-    return _violated(text + _later(window), failure)
+    return _violated(text + _late_recovery_text(window), failure)
 
 
-def _at_deadline(frame: Frame, marks: Sequence[SampleResult]) -> SampleResult:
+def _failure_at_deadline(frame: Frame, samples: Sequence[SampleResult]) -> SampleResult:
     """Return the failure at the deadline or, if the condition was met then, the next one."""
-    known = [mark for mark in marks if mark.answer is not Answer.UNKNOWN]
-    timely = sum(mark.t <= frame.limit + EPSILON for mark in known)
-    ordered = [*known[max(0, timely - 1) :], *reversed(known)]
-    return next(mark for mark in ordered if mark.answer is Answer.VIOLATED)
+    decided = [sample for sample in samples if sample.answer is not Answer.UNKNOWN]
+    timely_count = sum(sample.t <= frame.limit + EPSILON for sample in decided)
+    ordered = [*decided[max(0, timely_count - 1) :], *reversed(decided)]
+    return next(sample for sample in ordered if sample.answer is Answer.VIOLATED)
 
 
 def late_recovery(window: Window) -> float | None:
@@ -251,23 +284,26 @@ def late_recovery(window: Window) -> float | None:
     return late.start if has_lasted else None
 
 
-def _later(window: Window) -> str:
+def _late_recovery_text(window: Window) -> str:
+    """Describe a recovery after the deadline as the end of a sentence; empty if there was none."""
     start = late_recovery(window)
     return "" if start is None else f"; it recovered later, after {start - window.frame.opens:.1f} s"
 
 
 def _violated(text: str, failure: SampleResult) -> Resolution:
+    """Return a violation with ``text``. One about the whole run keeps its own reason, and has no time."""
     finding = failure.finding
     if finding.overall:
         return Resolution(Answer.VIOLATED, finding.reason, None, finding.distance, finding.unit)
     return Resolution(Answer.VIOLATED, text, None, finding.distance, finding.unit, failed_at=failure.t)
 
 
-def _at(frame: Frame, t: float) -> str:
+def _when(frame: Frame, t: float) -> str:
     return f"{t - frame.opens:.1f} s after {_origin(frame)}"
 
 
 def _origin(frame: Frame) -> str:
+    """Name the event from which the window's deadline counts."""
     return frame.origin or (
         "the last fault" if frame.occurrence == "faults" else f"the end of {frame.occurrence}"
     )

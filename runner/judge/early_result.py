@@ -24,9 +24,17 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     if expectation.phase != "after" or expectation.missing:
         return None
     verdict = judge(scenario, events)
-    of = {e.of for e in verdict.expectations}
-    settled = all(is_proved(f) for f in verdict.faults if f.name in of or "faults" in of)
-    return verdict if settled and all(e.verdict == "held" for e in verdict.expectations) else None
+    judged_faults = {result.of for result in verdict.expectations}
+    faults_verified = all(
+        is_proved(fault)
+        for fault in verdict.faults
+        if fault.name in judged_faults or "faults" in judged_faults
+    )
+    return (
+        verdict
+        if faults_verified and all(result.verdict == "held" for result in verdict.expectations)
+        else None
+    )
 
 
 def is_proved(fault: FaultVerdict) -> bool:

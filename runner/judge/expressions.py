@@ -28,23 +28,29 @@ def evaluate(that: That, view: View) -> Finding:
     if isinstance(that, All):
         return conjunction(applicable([evaluate(part, view) for part in that.parts]))
     finding = _evaluate(that, view)
-    silent = finding.silent_since if finding.answer is Answer.UNKNOWN and view.phase == "after" else None
-    if silent is not None and soundness.is_overdue(view, silent):
+    silent_since = (
+        finding.silent_since if finding.answer is Answer.UNKNOWN and view.phase == "after" else None
+    )
+    if silent_since is not None and soundness.is_overdue(view, silent_since):
         # A silent node misses a recovery deadline whose condition needs it.
-        failed = (n for n in finding.nodes if view.node(n).answers is False)
-        nodes = {**finding.nodes, **{n: (Answer.VIOLATED, finding.nodes[n][1]) for n in failed}}
+        unresponsive = (node for node in finding.nodes if view.node(node).answers is False)
+        nodes = {
+            **finding.nodes,
+            **{node: (Answer.VIOLATED, finding.nodes[node][1]) for node in unresponsive},
+        }
         return finding._replace(answer=Answer.VIOLATED, nodes=nodes, polled=None)
     return finding
 
 
 def _evaluate(expression: That, view: View) -> Finding:
+    """Evaluate an expression recursively, turning an exception in a condition into an unknown result."""
     if isinstance(expression, All):
         return conjunction([_evaluate(part, view) for part in expression.parts])
     if isinstance(expression, Not):
         # 'within' allows a forbidden event until the window opens, but a required one may come before that.
         return negation(_evaluate(expression.inner, replace(view, counted=None, negated=not view.negated)))
     try:
-        if filtered := _filtered(expression):
+        if filtered := _targets_with_where(expression):
             return over_selections(
                 filtered, view, partial(_decide, expression), cumulative=is_cumulative(expression)
             )
@@ -58,15 +64,16 @@ def _evaluate(expression: That, view: View) -> Finding:
 
 
 def _decide(leaf: Is | Named, view: View) -> Finding:
+    """Collect the evidence of one bound or predicate, by layer where that applies, and derive its result."""
     if isinstance(leaf, Is):
         needs = needs_of(leaf.bound, leaf.graph)
-        finding, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
-        return soundness.decide(finding, view, needs)
+        merged, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
+        return soundness.decide(merged, view, needs)
     if earlier_predicates.uses_judge(type(check := leaf.predicate)):
         return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
-        finding, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
-        return soundness.decide(finding, view, needs)
+        merged, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
+        return soundness.decide(merged, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
@@ -78,6 +85,7 @@ def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
 
 
 def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
+    """Split a check by layer. Without declared participants, some checks also span all layers."""
     # Without participants, nothing else says that the layers belong together.
     joins = isinstance(targets, Predicate) and targets.joins_layers
     is_joint = joins and not (needs.facts or view.roster.participants.declared)
@@ -88,12 +96,15 @@ def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
     return examine_bound(view, leaf.bound, leaf, leaf.share, leaf.graph), needs_of(leaf.bound, leaf.graph)
 
 
-def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
-    check = _in_head_units(view, written)
+def _examine(view: View, declared: NodePredicate) -> tuple[Evidence, Needs]:
+    """Examine a predicate in the units of ``head``. A counterexample in its own unit may count too."""
+    check = _in_head_units(view, declared)
     evidence = cast(Evidence, check.examine(view))
-    if check is not written and written.also_in_own_unit:
+    if check is not declared and declared.also_in_own_unit:
         evidence = (
-            examined if (examined := cast(Evidence, written.examine(view))).counterexample else evidence
+            in_own_unit
+            if (in_own_unit := cast(Evidence, declared.examine(view))).counterexample
+            else evidence
         )
     return evidence, check.needs()
 
@@ -102,8 +113,8 @@ def _in_head_units(view: View, check: NodePredicate) -> NodePredicate:
     """Return the predicate with the fact that numbers its blocks as ``head`` does, if it is about blocks."""
     if not check.on_blocks:
         return check
-    fact = layer_split.in_head_units(view, check, written := vars(check)["fact"])
-    return check if fact == written else check.model_copy(update={"fact": fact})
+    fact = layer_split.in_head_units(view, check, declared_fact := vars(check)["fact"])
+    return check if fact == declared_fact else check.model_copy(update={"fact": fact})
 
 
 def _subject(leaf: Is | Named) -> Is | Predicate:
@@ -111,11 +122,15 @@ def _subject(leaf: Is | Named) -> Is | Predicate:
     return leaf if isinstance(leaf, Is) else leaf.predicate
 
 
-def _filtered(leaf: Is | Named) -> list[Targets]:
+def _targets_with_where(leaf: Is | Named) -> list[Targets]:
     """Return the sets of nodes in a predicate that have a ``where``."""
     subject = _subject(leaf)
-    sets = (subject, vars(subject).get("peers"))
-    return [one for one in sets if one is not None and isinstance(one, Targets) and one.where is not None]
+    node_sets = (subject, vars(subject).get("peers"))
+    return [
+        targets
+        for targets in node_sets
+        if targets is not None and isinstance(targets, Targets) and targets.where is not None
+    ]
 
 
 def conjuncts(that: That) -> Iterator[That]:
@@ -145,8 +160,10 @@ def awaits_witness(that: That, *, negated: bool = False) -> bool:
 
 def is_irreversible(that: That) -> bool:
     """Return whether an expression forbids an event, so that it stays violated once it is."""
-    sliding = any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that))
-    return is_cumulative(that) and not sliding and not awaits_witness(that)
+    is_decided_afterwards = any(
+        isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that)
+    )
+    return is_cumulative(that) and not is_decided_afterwards and not awaits_witness(that)
 
 
 def counts_events(expression: That) -> bool:
@@ -160,13 +177,14 @@ def required_nodes(expression: That, view: View) -> set[str]:
     """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
     required: set[str] = set()
     for leaf in (leaf for leaf in leaves(expression) if not is_cumulative(leaf)):
-        one = _subject(leaf)
-        if isinstance(one, Targets) and vars(one).get("share", "all") == "all":
-            required |= set(view.targets(one)) - _exempt(leaf, view)
+        subject = _subject(leaf)
+        if isinstance(subject, Targets) and vars(subject).get("share", "all") == "all":
+            required |= set(view.targets(subject)) - _exempt(leaf, view)
     return required
 
 
 def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
+    """Return the clients that leave a condition to their partners."""
     if isinstance(leaf, Is):
         return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
     is_split = _is_per_layer(leaf.predicate) or leaf.predicate.exempts_layers
@@ -176,7 +194,7 @@ def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
 def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
     """Return the longest halt that each required ``progress`` would let pass in the view's window."""
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
-    checks = () if view.phase == "before" else _rising(expression, view)
+    checks = () if view.phase == "before" else _progress_checks(expression, view)
     limits = (check.halt_limit(layer, allowance_s) for check, layer in checks)
     return tuple(dict.fromkeys(limit for limit in limits if limit))
 
@@ -187,13 +205,13 @@ def progress_due(expression: That, view: View, tolerate_s: float) -> dict[str, f
     Each has the time from which that is a violation.
     """
     due: dict[str, float] = {}
-    for check, layer in _rising(expression, view):
+    for check, layer in _progress_checks(expression, view):
         for node, t in check.due_after_restarts(layer, tolerate_s):
             due[node] = max(t, due.get(node, t))
     return due
 
 
-def _rising(expression: That, view: View) -> Iterator[tuple[Predicate, View]]:
+def _progress_checks(expression: That, view: View) -> Iterator[tuple[Predicate, View]]:
     """Yield each required predicate that needs a fact to rise, with the view of each of its layers."""
     for check in (leaf.predicate for leaf in conjuncts(expression) if isinstance(leaf, Named)):
         if check.required_rise() and _is_per_layer(check):
@@ -208,7 +226,7 @@ def progress_fact(expression: That) -> str:
 
 def has_where(that: That) -> bool:
     """Return whether an expression selects nodes by their facts."""
-    return any(map(_filtered, leaves(that)))
+    return any(map(_targets_with_where, leaves(that)))
 
 
 def is_clean(that: That, view: View) -> bool:
@@ -220,7 +238,8 @@ def is_clean(that: That, view: View) -> bool:
         return check.is_clean(view)
     views = (part.view for part in _parts(view, check, check.needs()))
     return not has_where(that) and all(
-        check.is_clean(v) and _in_head_units(v, check).is_clean(v) for v in views
+        check.is_clean(layer_view) and _in_head_units(layer_view, check).is_clean(layer_view)
+        for layer_view in views
     )
 
 
@@ -244,8 +263,8 @@ def predicates(*expressions: That) -> list[Predicate]:
 
 def expressions(scenario: Scenario) -> Iterator[That]:
     """Yield every expression of a scenario."""
-    yield from (e.that for e in scenario.expect)
-    yield from (a.when for a in scenario.abort)
+    yield from (expectation.that for expectation in scenario.expect)
+    yield from (abort.when for abort in scenario.abort)
     for step in scenario.timeline:
         conditions = (step.when, step.until, step.roll.next if step.roll else None)
         yield from (expression for expression in conditions if expression is not None)
@@ -253,7 +272,11 @@ def expressions(scenario: Scenario) -> Iterator[That]:
 
 def patterns(scenario: Scenario) -> dict[str, str]:
     """Map each declared log pattern to the regular expression to watch for."""
-    return dict(item for one in predicates(*expressions(scenario)) for item in one.watched_patterns().items())
+    return dict(
+        item
+        for predicate in predicates(*expressions(scenario))
+        for item in predicate.watched_patterns().items()
+    )
 
 
 def required_facts(scenario: Scenario) -> frozenset[str]:
@@ -271,8 +294,18 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
     """Return the facts whose interval must be learned before their progress can be judged."""
-    always = set(map(id, predicates(*(e.that for e in scenario.expect if e.phase == "always"))))
-    facts = (one.fact_to_pace(throughout=id(one) in always) for one in predicates(*expressions(scenario)))
+    always = set(
+        map(
+            id,
+            predicates(
+                *(expectation.that for expectation in scenario.expect if expectation.phase == "always")
+            ),
+        )
+    )
+    facts = (
+        predicate.fact_to_pace(throughout=id(predicate) in always)
+        for predicate in predicates(*expressions(scenario))
+    )
     return tuple(dict.fromkeys(filter(None, facts)))
 
 
@@ -285,4 +318,8 @@ def random_facts(scenario: Scenario) -> frozenset[str]:
 
 def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:
     """Return the scenario's Chaos Toolkit probe definitions by key."""
-    return dict(item for one in predicates(*expressions(scenario)) for item in one.toolkit_probes().items())
+    return dict(
+        item
+        for predicate in predicates(*expressions(scenario))
+        for item in predicate.toolkit_probes().items()
+    )

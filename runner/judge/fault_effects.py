@@ -41,11 +41,11 @@ def missing_effect(
     """
     if not index.header.get("records_effects"):
         return None
-    for why, remedy in _delays(index, occurrence, intervals):
-        return Evidence(TIMING, "at the planned time", why, occurrence.start, None), remedy
+    for reason, remedy in _delays(index, occurrence, intervals):
+        return Evidence(TIMING, "at the planned time", reason, occurrence.start, None), remedy
     for name, (check, remedy) in _CHECKS.items():
-        if name in (occurrence.kind, *occurrence.claims) and (why := check(index, occurrence)):
-            return Evidence(EFFECT, "the nodes are affected", why, occurrence.start, None), remedy
+        if name in (occurrence.kind, *occurrence.claims) and (reason := check(index, occurrence)):
+            return Evidence(EFFECT, "the nodes are affected", reason, occurrence.start, None), remedy
     return None
 
 
@@ -58,14 +58,14 @@ def _delays(
             late_s = occurrence.start - event["due"]
             allowed_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
             if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
-                why = f"it began {late_s:.1f} s after its planned time"
+                reason = f"it began {late_s:.1f} s after its planned time"
                 if event["due"] < index.start:
                     yield (
-                        f"{why}, which was before the steady state",
+                        f"{reason}, which was before the steady state",
                         "set a later 'at', such as 'next epoch'",
                     )
                 else:
-                    yield why, CHECK_LOAD
+                    yield reason, CHECK_LOAD
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
@@ -74,6 +74,7 @@ def _delays(
 
 
 def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
+    """Return when an interval of a fault was actually applied; its planned start if that is unknown."""
     if occurrence.kind == "request" and occurrence.name in index.activities:
         return index.activities[occurrence.name].get("from") or interval.start
     change = None if occurrence.kind == "activity" else index.line.near(interval.start)
@@ -95,6 +96,7 @@ def _senders(index: JournalIndex, occurrence: Occurrence) -> tuple[set[str], str
 
 
 def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
+    """Require that some node used the blocked ports. Return the problem, or an empty string."""
     senders, problem = _senders(index, occurrence)
     if senders:
         return ""
@@ -102,6 +104,7 @@ def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
+    """Require that each twin kept running and sent traffic. Return the problem, or an empty string."""
     twins = [name for name in occurrence.targets if name in occurrence.sides.get("b", ())]
     for crash in index.processes.crashes:
         if crash.node in twins and occurrence.start <= crash.t <= min(index.closed, occurrence.end or inf):
@@ -113,9 +116,10 @@ def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _dns(index: JournalIndex, occurrence: Occurrence) -> str:
+    """Require that a DNS response to a target was dropped. Return the problem, or an empty string."""
     start, end = occurrence.start - TOLERANCE_S, occurrence.end or inf
     drops = (event for event in index.effects if event["event"] == "dns_dropped")
-    if any(e["node"] in occurrence.targets and e["from"] < end and start < e["t"] for e in drops):
+    if any(drop["node"] in occurrence.targets and drop["from"] < end and start < drop["t"] for drop in drops):
         return ""
     return f"no DNS response to {names(occurrence.targets)} was dropped: the names were cached or not queried"
 
@@ -126,16 +130,20 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
         limits = index.line.state((interval.start + end) / 2).get("limits", {})
-        for node in (n for n in occurrence.targets if interval.units is None or n in interval.units):
+        for node in (
+            target for target in occurrence.targets if interval.units is None or target in interval.units
+        ):
             if limits.get(node, {}).keys() != {"memory"}:
                 return ""
             samples = (event["nodes"].get(node) for event in index.usages)
-            for sample in (s for s in samples if s and interval.start <= s["at"] <= end):
+            for sample in (usage for usage in samples if usage and interval.start <= usage["at"] <= end):
                 used = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
                 if sample.get("memory_failures") or used >= NEAR_LIMIT * limits[node]["memory"]:
                     return ""
                 peak = max(peak, used)
-            if any(c.node == node and interval.start <= c.t <= end for c in index.processes.crashes):
+            if any(
+                crash.node == node and interval.start <= crash.t <= end for crash in index.processes.crashes
+            ):
                 return ""  # an OOM kill can precede the first sample
     return f"no target reached the memory limit; peak usage was {format_bytes(peak)}"
 

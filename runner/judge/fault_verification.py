@@ -40,7 +40,7 @@ class Proof:
     @property
     def effective_at(self) -> float | None:
         """The time at which the fault was first fully active; the injection time if not measured."""
-        times = [i.effective for i in self.intervals if i.effective is not None]
+        times = [interval.effective for interval in self.intervals if interval.effective is not None]
         return times[0] if times else (self.intervals[0].commanded if self.intervals else None)
 
     @property
@@ -49,12 +49,16 @@ class Proof:
         return self.effective is True and self.healed is not False
 
     def _remedy(self) -> str:
-        return next((claim.remedy for one in self.intervals for _, claim in one.measured if claim.remedy), "")
+        """Return the first remedy that a claim of any interval suggests."""
+        return next(
+            (claim.remedy for interval in self.intervals for _, claim in interval.measured if claim.remedy),
+            "",
+        )
 
     def verdict(self, zero: float) -> records.FaultVerdict:
         """Return the record for ``verdict.json``, with times relative to ``zero``."""
 
-        def at(t: float | None) -> float | None:
+        def relative(t: float | None) -> float | None:
             return None if t is None else t - zero
 
         return records.FaultVerdict(
@@ -62,13 +66,22 @@ class Proof:
             self.occurrence.kind,
             self.occurrence.targets,
             tuple(
-                records.Interval(at(i.start), at(i.effective), at(i.end), at(i.healed), i.leaked_s)
-                for i in self.intervals
+                records.Interval(
+                    relative(interval.start),
+                    relative(interval.effective),
+                    relative(interval.end),
+                    relative(interval.healed),
+                    interval.leaked_s,
+                )
+                for interval in self.intervals
             ),
             self.ended_by,
             self.effective,
             self.healed,
-            tuple(records.Evidence(e.what, e.expected, e.seen, at(e.at_s), e.agrees) for e in self.evidence),
+            tuple(
+                records.Evidence(item.what, item.expected, item.seen, relative(item.at_s), item.agrees)
+                for item in self.evidence
+            ),
             self.occurrence.stays,
             self.reason,
             (self.remedy or self._remedy()) if self.effective is None else "",
@@ -94,27 +107,36 @@ def prove(index: JournalIndex) -> dict[str, Proof]:
 
 
 def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
+    """Verify one occurrence: its claims in each interval, its continuity, its effect and its heal."""
     ended_by = _ended_by(index, occurrence)
-    actual = [_clip(index, i) for i in occurrence.intervals if i.start < index.closed]
-    if not actual:
+    intervals = [_clip(index, interval) for interval in occurrence.intervals if interval.start < index.closed]
+    if not intervals:
         return Proof(occurrence, (), None, None, "the run ended before the fault began", ended_by)
     reachable = _reachable_part(index, occurrence)
     if occurrence.targets and not reachable.targets:
-        return _until_lost(index, occurrence, actual, ended_by)
-    verified = tuple(_verify_interval(index, reachable, i) for i in actual)
+        return _until_lost(index, occurrence, intervals, ended_by)
+    verified = tuple(_verify_interval(index, reachable, interval) for interval in intervals)
     wipes = wipe_evidence(index, occurrence)
-    lapses = (*_lapses(index, occurrence, actual), *escape_evidence(index, occurrence, actual), *wipes)
-    evidence = tuple(e for v in verified for _, m in v.measured for e in m.evidence) + lapses
+    lapses = (*_lapses(index, occurrence, intervals), *escape_evidence(index, occurrence, intervals), *wipes)
+    evidence = (
+        tuple(
+            item
+            for verified_interval in verified
+            for _, result in verified_interval.measured
+            for item in result.evidence
+        )
+        + lapses
+    )
     effective, reason = _overall(occurrence, verified, lapses)
     if effective is not True:
-        reason = "; ".join([*_injection_errors(index, actual), *filter(None, [reason])])
+        reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
     healed, heal_problem = _healed(index, occurrence, verified)
-    if effective and (gap := _unreachable_reason(index, occurrence, actual[0].start)):
+    if effective and (gap := _unreachable_reason(index, occurrence, intervals[0].start)):
         effective, reason = None, gap
     if effective and (gap := unverified_wipe(occurrence, wipes)):
         effective, reason = None, gap
     remedy = ""
-    if effective and (missing := missing_effect(index, occurrence, actual)):
+    if effective and (missing := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = missing
         effective, reason, evidence = None, missing_evidence.seen, (*evidence, missing_evidence)
     if healed and reachable is not occurrence:
@@ -123,17 +145,21 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
 
 
 def _until_lost(
-    index: JournalIndex, occurrence: Occurrence, actual: list[Interval], ended_by: EndedBy
+    index: JournalIndex, occurrence: Occurrence, intervals: list[Interval], ended_by: EndedBy
 ) -> Proof:
     """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown."""
     lost_at, reason = (
-        min(index.hidden[n] for n in occurrence.targets),
+        min(index.hidden[node] for node in occurrence.targets),
         _unreachable_reason(index, occurrence, float("inf")),
     )
     observed = [
-        replace(i, end=lost_at if i.end is None else min(i.end, lost_at)) for i in actual if i.start < lost_at
+        replace(interval, end=lost_at if interval.end is None else min(interval.end, lost_at))
+        for interval in intervals
+        if interval.start < lost_at
     ]
-    verified = tuple(replace(_verify_interval(index, occurrence, i), healed=None) for i in observed)
+    verified = tuple(
+        replace(_verify_interval(index, occurrence, interval), healed=None) for interval in observed
+    )
     effective = (
         _overall(occurrence, verified, ())[0]
         if verified and not missing_effect(index, occurrence, observed)
@@ -146,16 +172,23 @@ def _until_lost(
         None,
         reason,
         ended_by,
-        tuple(e for v in verified for _, m in v.measured for e in m.evidence) if effective else (),
+        tuple(
+            item
+            for verified_interval in verified
+            for _, result in verified_interval.measured
+            for item in result.evidence
+        )
+        if effective
+        else (),
     )
 
 
 def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
     """Return the fault occurrence restricted to the targets that are still observable at its end."""
     end = index.closed if occurrence.end is None else occurrence.end
-    lost = {n for n, since in index.hidden.items() if since < end + TOLERANCE_S}
+    lost = {node for node, since in index.hidden.items() if since < end + TOLERANCE_S}
     return (
-        replace(occurrence, targets=tuple(n for n in occurrence.targets if n not in lost))
+        replace(occurrence, targets=tuple(node for node in occurrence.targets if node not in lost))
         if lost
         else occurrence
     )
@@ -163,7 +196,7 @@ def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
 
 def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
-    hidden = [n for n in occurrence.targets if index.hidden.get(n, t) < t]
+    hidden = [node for node in occurrence.targets if index.hidden.get(node, t) < t]
     return f"{names(hidden)} {'was' if len(hidden) == 1 else 'were'} unreachable" if hidden else ""
 
 
@@ -174,13 +207,14 @@ def _clip(index: JournalIndex, interval: Interval) -> Interval:
 
 
 def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> VerifiedInterval:
-    known = [claims()[c] for c in _claims(occurrence, interval) if c in claims()]
-    measured = tuple((c.name, c.prove(index, occurrence, interval)) for c in known)
+    """Verify each claim in one interval, and derive when the fault took effect and was healed."""
+    known_claims = [claims()[claim] for claim in _claims(occurrence, interval) if claim in claims()]
+    measured = tuple((claim.name, claim.prove(index, occurrence, interval)) for claim in known_claims)
     change = index.line.near(interval.start)
-    effect_times = [m.effective_at for _, m in measured if m.effective_at is not None]
-    heal_times = [m.healed_at for _, m in measured if m.healed_at is not None]
-    complete = measured and all(m.effective is True for _, m in measured)
-    effective_at = max(effect_times) if complete and effect_times else None
+    effect_times = [result.effective_at for _, result in measured if result.effective_at is not None]
+    heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
+    all_effective = measured and all(result.effective is True for _, result in measured)
+    effective_at = max(effect_times) if all_effective and effect_times else None
     leaks = [until - since for _, since, until in escaped(index, occurrence, interval)]
     if effective_at is not None:
         leaks.append(max(0.0, effective_at - interval.start))
@@ -189,15 +223,15 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
         change.done if change else None,
         effective_at,
         interval.end,
-        max(heal_times) if heal_times and all(m.healed is True for _, m in measured) else None,
+        max(heal_times) if heal_times and all(result.healed is True for _, result in measured) else None,
         max(leaks, default=None),
         measured,
     )
 
 
-def _injection_errors(index: JournalIndex, actual: list[Interval]) -> dict[str, None]:
+def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> dict[str, None]:
     """Return the errors reported during injection. They are a likely cause, not evidence."""
-    changes = [index.line.near(interval.start) for interval in actual]
+    changes = [index.line.near(interval.start) for interval in intervals]
     return dict.fromkeys(problem for change in changes if change for problem in change.problems)
 
 
@@ -207,7 +241,9 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
     If a fault has both instantaneous and lasting claims, each applies only to its own kind of interval.
     """
     is_instant = interval.start == interval.end
-    matching = [c for c in sorted(occurrence.claims) if (c in instantaneous_claims()) == is_instant]
+    matching = [
+        claim for claim in sorted(occurrence.claims) if (claim in instantaneous_claims()) == is_instant
+    ]
     return (
         matching
         if occurrence.claims & instantaneous_claims() and occurrence.claims - instantaneous_claims()
@@ -216,18 +252,25 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
 
 
 def _overall(
-    occurrence: Occurrence, shown: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
+    occurrence: Occurrence, verified: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
 ) -> tuple[bool | None, str]:
-    against = [e for s in shown for _, m in s.measured if m.effective is False for e in m.evidence]
+    """Return whether the fault took effect, and the reason if it was disproved or is unverified."""
+    refuted_evidence = [
+        item
+        for interval in verified
+        for _, result in interval.measured
+        if result.effective is False
+        for item in result.evidence
+    ]
     # Prefer a lapse as the reason: it has a time range and explains the other failures.
-    disproof = next((e for e in [*lapses, *against] if e.agrees is False), None)
+    disproof = next((item for item in [*lapses, *refuted_evidence] if item.agrees is False), None)
     if disproof:
         return False, f"{disproof.what}: {disproof.seen}"
     if not occurrence.claims:
         return None, "the fault declares no measurable effect"
-    for one in shown:
-        for claim in _claims(occurrence, one):
-            measured = dict(one.measured).get(claim)
+    for verified_interval in verified:
+        for claim in _claims(occurrence, verified_interval):
+            measured = dict(verified_interval.measured).get(claim)
             if measured is None:
                 return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"
             if measured.effective is None:
@@ -238,34 +281,46 @@ def _overall(
 def _healed(
     index: JournalIndex, occurrence: Occurrence, verified: tuple[VerifiedInterval, ...]
 ) -> tuple[bool | None, str]:
+    """Return whether the fault was healed, and the reason if the heal failed or is unverified."""
     leftovers = index.left_behind
-    results = [m.healed for v in verified for _, m in v.measured]
+    results = [result.healed for interval in verified for _, result in interval.measured]
     if False in results:
-        reason = next(m.why_left for v in verified for _, m in v.measured if m.healed is False)
+        reason = next(
+            result.why_left
+            for interval in verified
+            for _, result in interval.measured
+            if result.healed is False
+        )
         return False, reason
-    if leftovers and not occurrence.permanent and any(v.healed is None for v in verified):
+    if leftovers and not occurrence.permanent and any(interval.healed is None for interval in verified):
         return False, "; ".join(map(str, leftovers))
-    if results and all(r is True for r in results):
+    if results and all(healed is True for healed in results):
         return True, ""
     reason = next(
-        (m.why_left for v in verified for _, m in v.measured if m.healed is None and m.why_left), ""
+        (
+            result.why_left
+            for interval in verified
+            for _, result in interval.measured
+            if result.healed is None and result.why_left
+        ),
+        "",
     )
     return None, "" if occurrence.stays else (reason or "the fault's removal was not measured")
 
 
 def _lapses(
-    index: JournalIndex, occurrence: Occurrence, actual: list[Interval]
+    index: JournalIndex, occurrence: Occurrence, intervals: list[Interval]
 ) -> tuple[records.Evidence, ...]:
     """Return evidence that the fault was removed externally while it should have been active."""
     evidence: dict[tuple[str, str, float], records.Evidence] = {}
-    kinds = {kind for c in occurrence.claims if c in claims() for kind in claims()[c].lapses}
+    kinds = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
     for event in index.lapses:
         node = event.get("node")
         if event.get("what") not in kinds or (node and node not in occurrence.touched):
             continue
         start = float(event.get("from") or event["t"])
-        end = index.closed if (to := event.get("to")) is None else float(to)
-        for interval in actual:
+        end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)
+        for interval in intervals:
             overlap_s = min(end, interval.end if interval.end is not None else end) - max(
                 start, interval.start
             )
@@ -283,6 +338,7 @@ def _lapses(
 
 
 def _ended_by(index: JournalIndex, occurrence: Occurrence) -> EndedBy:
+    """Return what ended an occurrence: its plan, an expired lease, an abort, or the end of the run."""
     if index.heals and (occurrence.end is None or index.closed < occurrence.end):
         reason = index.heals[0].get("why")
         if reason == "lease":

@@ -70,7 +70,9 @@ class Frame:
 
     def onset(self, t: float) -> float | None:
         """Return when the fault last took effect by ``t``; None outside ``during``."""
-        return max((a for a in self.onsets if a <= t), default=self.onsets[0] if self.onsets else None)
+        return max(
+            (onset for onset in self.onsets if onset <= t), default=self.onsets[0] if self.onsets else None
+        )
 
     def reopened(self, t: float) -> float | None:
         """Return the start of the window's interval that contains ``t``; None in the first interval."""

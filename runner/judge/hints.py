@@ -16,7 +16,7 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
 
     Return an empty string if there are no such nodes.
     """
-    needs_rise = any(one.required_rise() for one in predicates(window.expectation.that))
+    needs_rise = any(predicate.required_rise() for predicate in predicates(window.expectation.that))
     if window.phase not in ("during", "after") or not needs_rise:
         return ""
     skewed = {

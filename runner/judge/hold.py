@@ -45,7 +45,7 @@ class Hold:
     _measuring_since: float | None = None
 
     def feed(self, t: float, found: Finding) -> None:
-        """Process the condition's result at the next sample."""
+        """Process the condition's result (``found``) at the next sample, taken at ``t``."""
         if found.neutral:
             if found.early and self._measuring_since is None:
                 self._measuring_since = t
@@ -64,6 +64,7 @@ class Hold:
             self.complete = t - self.start >= self.length_s - EPSILON and is_confirmed(found, self.start)
 
     def _interrupt(self, t: float, finding: Finding) -> None:
+        """Process a result that is not held. A complete hold is lost only by a long, unexcused failure."""
         if not self.complete or self.start is None:
             self.start = None
         elif finding.answer is Answer.VIOLATED:
@@ -88,6 +89,7 @@ class Hold:
 
         It must while the recovery awaits progress, or a failure inside the window may become a relapse.
         """
+        # A failure is followed for up to twice the resolution.
         if self.failing_since is not None and self.failing_since <= closes:
             return not exceeds_resolution((t - self.failing_since) / 2, self.sample_s)
         return self.awaits_progress
@@ -107,8 +109,8 @@ def is_confirmed(found: Finding, start: float) -> bool:
 
 def follow(hold: Hold, marks: Iterable[SampleResult]) -> Hold:
     """Feed sample results to a hold, and return it."""
-    for mark in marks:
-        hold.feed(mark.t, mark.finding)
+    for sample in marks:
+        hold.feed(sample.t, sample.finding)
     return hold
 
 

@@ -98,40 +98,55 @@ class HostStalls:
         """Return the time of an interval that is neither lost nor part of ``disruptions``."""
         edges = [start, *(min(max(t, start), end) for span in disruptions for t in span), end]
         free = zip(edges[::2], edges[1::2], strict=True)
-        return sum(b - a - self.lost_s(a, b) for a, b in free if b > a)
+        return sum(
+            free_to - free_from - self.lost_s(free_from, free_to)
+            for free_from, free_to in free
+            if free_to > free_from
+        )
 
     def deadline(self, start: float, limit: float) -> float:
         """Return when the nodes have had the time from ``start`` to ``limit``, and are not disrupted."""
         extended = limit
-        while (later := limit + self.lost_s(start, extended)) > extended + 0.01:
-            extended = later
+        while (postponed := limit + self.lost_s(start, extended)) > extended + 0.01:
+            extended = postponed
         return next((end for begin, end in self._disruptions if begin <= extended <= end), extended)
 
     def describe(self, start: float, end: float, zero: float) -> str:
         """Describe the stalls that can affect an interval, by the cause that lost the most time."""
         stalls = self.between(start - MAX_AFTERMATH_S, end + ONSET_S) or self.between(-inf, end) or self._all
-        cause = max(_CAUSES, key=lambda name: sum(one.lost_s for one in stalls if one.cause == name))
+        cause = max(_CAUSES, key=lambda name: sum(stall.lost_s for stall in stalls if stall.cause == name))
         period = f"between {stalls[0].start - zero:.1f} s and {stalls[-1].end - zero:.1f} s"
-        return f"{_CAUSES[cause]} for {sum(one.lost_s for one in stalls):.1f} s {period}"
+        return f"{_CAUSES[cause]} for {sum(stall.lost_s for stall in stalls):.1f} s {period}"
 
 
 def _recorded(index: JournalIndex) -> Iterator[Stall]:
     """Yield the recorded stalls, and the times in which the monitor or the sampling stood still."""
-    limits = [
-        i
+    limited_intervals = [
+        interval
         for occurrence in index.occurrences.values()
         if occurrence.kind == "starve"
-        for i in occurrence.intervals
+        for interval in occurrence.intervals
     ]
     for event in index.stalls:
         start, end = float(event["from"]), float(event["to"])
         # Pressure is measured for the whole host, so it includes that of a node with an injected limit.
-        injected = any(i.start <= end and start <= (inf if i.end is None else i.end) for i in limits)
+        injected = any(
+            interval.start <= end and start <= (inf if interval.end is None else interval.end)
+            for interval in limited_intervals
+        )
         if not (injected and event.get("cause") in ("io", "memory")):
             yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
-    every = index.every()
-    holes = [(a + every, b) for a, b in pairwise(index.samples) if exceeds_resolution(b - a, every)]
-    yield from (Stall(a, b, b - a, "unobserved") for a, b in _merged([*index.blind, *holes]) if b > a)
+    sample_s = index.every()
+    sampling_gaps = [
+        (earlier + sample_s, later)
+        for earlier, later in pairwise(index.samples)
+        if exceeds_resolution(later - earlier, sample_s)
+    ]
+    yield from (
+        Stall(gap_from, gap_to, gap_to - gap_from, "unobserved")
+        for gap_from, gap_to in _merged([*index.blind, *sampling_gaps])
+        if gap_to > gap_from
+    )
 
 
 def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
@@ -143,21 +158,27 @@ def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
             active.append(waiting.pop())
         if active := [stall for stall in active if stall.end >= end]:
             lost_s = max(stall.lost_in(start, end) for stall in active)
-            yield Stall(start, end, lost_s, min(active, key=lambda one: one.cause == "unobserved").cause)
+            yield Stall(start, end, lost_s, min(active, key=lambda stall: stall.cause == "unobserved").cause)
 
 
 def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
     """Return each series of adjacent severe stalls, extended by its aftermath."""
     series: list[Stall] = []
-    for stall in (one for one in stalls if one.is_severe):
+    for stall in (stall for stall in stalls if stall.is_severe):
         if series and stall.start - series[-1].end < 0.2:
             series[-1] = series[-1]._replace(end=stall.end, lost_s=series[-1].lost_s + stall.lost_s)
         else:
             series.append(stall)
-    return _merged([(s.start - min(ONSET_S, s.lost_s), s.end + aftermath_s(s.lost_s)) for s in series])
+    return _merged(
+        [
+            (merged.start - min(ONSET_S, merged.lost_s), merged.end + aftermath_s(merged.lost_s))
+            for merged in series
+        ]
+    )
 
 
 def _merged(spans: Sequence[Span]) -> list[Span]:
+    """Sort time ranges, and merge those that overlap or touch."""
     merged: list[Span] = []
     for start, end in sorted(spans):
         if merged and start <= merged[-1][1]:
@@ -214,6 +235,7 @@ class StallReview:
         return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
 
     def _unknown(self, text: str, window: Window, since: float | None = None) -> Resolution:
+        """Return an unknown result whose reason ends with a description of the stalls."""
         frame = window.frame
         start = since if since is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
@@ -221,8 +243,8 @@ class StallReview:
     def _with_stall(self, resolution: Resolution, window: Window) -> Resolution:
         """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps."""
         start, frame = _onset(window), window.frame
-        recorded = [one for one in self._stalls.between(start, window.end) if one.cause != "unobserved"]
-        if sum(one.lost_s for one in recorded if one.is_severe) < RESOLUTION_S:
+        recorded = [stall for stall in self._stalls.between(start, window.end) if stall.cause != "unobserved"]
+        if sum(stall.lost_s for stall in recorded if stall.is_severe) < RESOLUTION_S:
             return resolution
         reason = f"{resolution.reason} ({self._stalls.describe(start, window.end, frame.zero)})"
         return resolution._replace(
@@ -235,19 +257,23 @@ class StallReview:
         """Return the failures of a condition that a stall could cause at all."""
         if _is_safety(track.that):
             return []
-        return [mark for mark in _failures(window, track) if not self._is_counterexample(window, track, mark)]
+        return [
+            sample
+            for sample in _failures(window, track)
+            if not self._is_counterexample(window, track, sample)
+        ]
 
-    def _is_counterexample(self, window: Window, track: Track, mark: SampleResult) -> bool:
+    def _is_counterexample(self, window: Window, track: Track, sample: SampleResult) -> bool:
         """Return whether a liveness condition failed because of a crash or a finality conflict."""
-        if any(cause.kind == "fork" for cause in mark.finding.causes):
-            return any(getattr(one, "fact", "") == "finalized" for one in predicates(track.that))
+        if any(cause.kind == "fork" for cause in sample.finding.causes):
+            return any(getattr(check, "fact", "") == "finalized" for check in predicates(track.that))
         if not (predicate := _predicate(track.that)) or predicate.needs().kind != "response":
             return False
         starts = [(event["node"], event["t"]) for event in self._index.life if event["event"] == "started"]
         return any(
             crash.node in window.nodes
-            and crash.t <= mark.t
-            and not any(node == crash.node and crash.t < t <= mark.t for node, t in starts)
+            and crash.t <= sample.t
+            and not any(node == crash.node and crash.t < t <= sample.t for node, t in starts)
             for crash in self._index.processes.crashes
         )
 
@@ -265,9 +291,9 @@ class StallReview:
         disruptions = _merged(
             [*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)]
         )
-        times, explained = {mark.t for mark in failures}, []
-        known = [mark for mark in track.marks if mark.answer is not Answer.UNKNOWN]
-        for episode in runs(known, lambda mark: mark.t in times):
+        failure_times, explained = {sample.t for sample in failures}, []
+        decided = [sample for sample in track.marks if sample.answer is not Answer.UNKNOWN]
+        for episode in runs(decided, lambda sample: sample.t in failure_times):
             if self._explains_episode(window, predicate, episode, disruptions):
                 explained += episode
         return explained
@@ -277,7 +303,7 @@ class StallReview:
     ) -> bool:
         """Return whether an unbroken failure is within the tolerance once the stalls are taken out."""
         frame = window.frame
-        start, end = (mark.finding.polled or mark.t for mark in (episode[0], episode[-1]))
+        start, end = (sample.finding.polled or sample.t for sample in (episode[0], episode[-1]))
         end = max(start, end) + 0.01
         free_s = self._stalls.free_s(start, end, spans)
         excused_s = end - start - free_s
@@ -288,7 +314,11 @@ class StallReview:
             return False
         # An earlier stall lengthens a block gap, which exceeds the stall time only later.
         since = start - (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
-        delay_s = sum(b - a for a, b in self._stalls.disruptions() if since < a and b < start)
+        delay_s = sum(
+            disrupted_to - disrupted_from
+            for disrupted_from, disrupted_to in self._stalls.disruptions()
+            if since < disrupted_from and disrupted_to < start
+        )
         return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
 
     def _late_openings(self, window: Window) -> list[Span]:
@@ -299,11 +329,13 @@ class StallReview:
 
     def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
         """Return whether a fact that should stand still rose only by work that a stall had delayed."""
-        late, last = self._late_openings(window), failures[0]
-        for before, mark in pairwise(failures):
-            if mark.finding.distance is None or mark.finding.distance > (before.finding.distance or 0.0):
-                last = mark
-        return any(start <= failures[0].t and last.t <= end for start, end in late)
+        late_openings, last_increase = self._late_openings(window), failures[0]
+        for previous, sample in pairwise(failures):
+            if sample.finding.distance is None or sample.finding.distance > (
+                previous.finding.distance or 0.0
+            ):
+                last_increase = sample
+        return any(start <= failures[0].t and last_increase.t <= end for start, end in late_openings)
 
     def _explains_changes(self, window: Window, fact: str) -> bool:
         """Return whether a fact, such as a Raft term, changed only in stalls and their aftermath."""
@@ -321,21 +353,24 @@ class StallReview:
         """Return whether the disrupted part of a window explains a total that was not reached in it."""
         start, end = _onset(window), window.end
         spans = self._stalls.disruptions()
-        free = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
+        free_fraction = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
         if predicate and (rise := predicate.required_rise()) and rise.gain:
             gained = rise.gain - (finding.distance or 0.0)
-            return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > rise.gain)
+            # Extrapolate the gain, plus one for rounding if there was any, to the whole window.
+            return free_fraction < 0.5 or (
+                free_fraction < 1 - EPSILON and (gained + min(1, gained)) / free_fraction > rise.gain
+            )
         if finding.unit == "%":
-            return 100 * (1 - free) >= (finding.distance or 0.0) > 0
-        return 1 - free >= WITNESS_SHARE
+            return 100 * (1 - free_fraction) >= (finding.distance or 0.0) > 0
+        return 1 - free_fraction >= WITNESS_SHARE
 
     def _memory_s(self, track: Track) -> float:
         """Return how long a condition's result reflects what happened earlier."""
-        spans = (
-            RESOLUTION_S if one.uses_workload else one.lookback_s(self._memory, self._units)
-            for one in predicates(track.that)
+        lookbacks = (
+            RESOLUTION_S if predicate.uses_workload else predicate.lookback_s(self._memory, self._units)
+            for predicate in predicates(track.that)
         )
-        return max(spans, default=0.0)
+        return max(lookbacks, default=0.0)
 
     def _interval_s(self, predicate: Predicate) -> float:
         return predicate.rise_interval_s(self._memory, self._units)
@@ -347,10 +382,13 @@ class StallReview:
         if not _expects_idleness(track.that):
             return False
         frame, spans = window.frame, self._stalls.disruptions()
-        (one,) = predicates(track.that)
-        needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(one))
+        (predicate,) = predicates(track.that)
+        needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(predicate))
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
-        disrupted_s = sum(max(0.0, min(b, window.end) - max(a, start)) for a, b in spans)
+        disrupted_s = sum(
+            max(0.0, min(disrupted_to, window.end) - max(disrupted_from, start))
+            for disrupted_from, disrupted_to in spans
+        )
         return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
 
 
@@ -359,20 +397,25 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
     tracks = window.tracks()
     saved = [(track.marks, track.last) for track in tracks]
     gap = Finding(Answer.UNKNOWN, "the host stalled", remedy=REMEDY)
-    standing: set[float] = set()
+    remaining_failures: set[float] = set()
     try:
         for track in window.members:
-            times = {mark.t for mark in select(window, track)}
-            standing |= {mark.t for mark in track.marks if mark.answer is Answer.VIOLATED} - times
-            track.marks = [SampleResult(mark.t, gap) if mark.t in times else mark for mark in track.marks]
-            if track.cumulative and times:
+            selected_times = {sample.t for sample in select(window, track)}
+            remaining_failures |= {
+                sample.t for sample in track.marks if sample.answer is Answer.VIOLATED
+            } - selected_times
+            track.marks = [
+                SampleResult(sample.t, gap) if sample.t in selected_times else sample
+                for sample in track.marks
+            ]
+            if track.cumulative and selected_times:
                 track.last = gap
         for joint in tracks[: -len(window.members)]:
             joint.marks = [
-                SampleResult(mark.t, gap)
-                if mark.answer is Answer.VIOLATED and mark.t not in standing
-                else mark
-                for mark in joint.marks
+                SampleResult(sample.t, gap)
+                if sample.answer is Answer.VIOLATED and sample.t not in remaining_failures
+                else sample
+                for sample in joint.marks
             ]
         return resolve(window)
     finally:
@@ -386,8 +429,9 @@ def _onset(window: Window) -> float:
 
 
 def _failures(window: Window, track: Track) -> list[SampleResult]:
-    marks = [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.marks
-    return [mark for mark in marks if mark.answer is Answer.VIOLATED]
+    """Return a condition's violated results. For a cumulative condition, only the last result counts."""
+    samples = [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.marks
+    return [sample for sample in samples if sample.answer is Answer.VIOLATED]
 
 
 def _predicate(expression: That) -> Predicate | None:

@@ -23,6 +23,7 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:
+    """Yield each node's first crash, then the nodes that only exited during their deployment."""
     by_node: dict[str, list[Crash]] = {}
     for crash in sorted(index.processes.crashes, key=lambda crash: crash.t):
         if crash.t <= index.observed_until:
@@ -43,13 +44,15 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
     ledger = memory.ledgers.get(FINAL)
     for height in sorted(ledger.forked) if ledger else ():
         reports = [
-            {node: by[node] for node in history.roster.members if node in by}
-            for by in ledger.reports[height].values()
+            {node: reporters[node] for node in history.roster.members if node in reporters}
+            for reporters in ledger.reports[height].values()
         ]
         sides = sorted(filter(None, reports), key=len, reverse=True)
         if len(sides) > 1:
             at_s = sorted(min(side.values()) for side in sides)[1] - index.start
             groups = " against ".join(names(list(side), 3) for side in sides[:3])
             text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
-            yield Incident("conflict", at_s, tuple(dict.fromkeys(n for side in sides for n in side)), text)
+            yield Incident(
+                "conflict", at_s, tuple(dict.fromkeys(node for side in sides for node in side)), text
+            )
             return

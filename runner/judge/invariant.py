@@ -14,37 +14,41 @@ from runner.predicates.predicate import Answer
 def resolve_invariant(window: Window, track: Track) -> Resolution:
     """Decide whether one condition held throughout its evaluation window."""
     if track.cumulative:
-        return _cumulative(window, track)
+        return _resolve_cumulative(window, track)
     frame = window.frame
-    marks = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
-    failed = _untolerated(window, marks)
-    if bad := [mark for mark in failed if mark.answer is Answer.VIOLATED]:
-        worst = max((mark.finding for mark in bad), key=lambda finding: finding.distance or 0.0)
-        counted = sum(not mark.finding.neutral for mark in track.marks)
-        text = _dated(window, bad[0]) + (f" (in {len(bad)} of {counted} samples)" if len(bad) > 1 else "")
+    samples = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
+    failed = _untolerated(window, samples)
+    if violations := [sample for sample in failed if sample.answer is Answer.VIOLATED]:
+        worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
+        counted = sum(not sample.finding.neutral for sample in track.marks)
+        text = _timed_reason(window, violations[0]) + (
+            f" (in {len(violations)} of {counted} samples)" if len(violations) > 1 else ""
+        )
         if frame.tolerate_s:
             text += f", for longer than the tolerated {frame.tolerate_s:g} s"
-        return Resolution(Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_time(bad[0]))
+        return Resolution(
+            Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_failure_time(violations[0])
+        )
     if frame.cut_short:
         return window.incomplete()
     if failed:
-        return unknown(_dated(window, failed[0]), failed[0].finding.remedy)
+        return unknown(_timed_reason(window, failed[0]), failed[0].finding.remedy)
     if track.withdrawn:
         return unknown(track.withdrawn.reason, track.withdrawn.remedy)
-    if undecided := _undecided_flaps(window, marks):
+    if undecided := _undecided_flaps(window, samples):
         return undecided
-    last_held = next((mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD), None)
+    last_held = next((sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD), None)
     if last_held is None:
-        finding = rules.nothing_examined(track.marks)
-        return finding._replace(remedy=finding.remedy or "lengthen the window, or shorten 'tolerate'")
-    tolerated = sum(mark.answer is Answer.VIOLATED for mark in marks)
+        resolution = rules.nothing_examined(track.marks)
+        return resolution._replace(remedy=resolution.remedy or "lengthen the window, or shorten 'tolerate'")
+    tolerated = sum(sample.answer is Answer.VIOLATED for sample in samples)
     caveats: tuple[str, ...] = (
         (f"the condition failed in {tolerated} samples, within 'tolerate'",) if tolerated else ()
     )
     if frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
         caveats += ("'tolerate' adds to the time that 'progress' waits for a rise",)
-    if empty := sum(mark.finding.neutral and not mark.finding.early for mark in marks):
-        caveats += (f"there was no node to check in {empty} of {len(marks)} samples",)
+    if without_targets := sum(sample.finding.neutral and not sample.finding.early for sample in samples):
+        caveats += (f"there was no node to check in {without_targets} of {len(samples)} samples",)
     return Resolution(
         Answer.HELD,
         last_held.reason,
@@ -55,11 +59,11 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     )
 
 
-def _undecided_flaps(window: Window, marks: Sequence[SampleResult]) -> Resolution | None:
+def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
     """Return unknown if consecutive flaps were each too short for a result, and together long enough."""
     frame, undecided_s = window.frame, 0.0
     for opens, closes in frame.spans if len(frame.spans) > 1 else ():
-        inside = [mark.finding for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
+        inside = [sample.finding for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
         if any(not finding.early for finding in inside):
             undecided_s = 0.0
             continue
@@ -70,58 +74,72 @@ def _undecided_flaps(window: Window, marks: Sequence[SampleResult]) -> Resolutio
     return None
 
 
-def _untolerated(window: Window, marks: Sequence[SampleResult]) -> list[SampleResult]:
+def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the failures and gaps that count, leaving out interruptions that ``tolerate`` allows."""
     frame = window.frame
     if not frame.tolerate_s:
-        return [mark for mark in marks if _fails(mark)]
+        return [sample for sample in samples if _fails(sample)]
     untolerated: list[SampleResult] = []
     for opens, closes in frame.spans:
-        inside = [mark for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
-        held_times = [mark.t for mark in inside if mark.answer is Answer.HELD]
-        for run in rules.runs(inside, _fails):
-            failures = rules.runs(run, lambda mark: mark.answer is Answer.VIOLATED)
+        inside = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
+        held_times = [sample.t for sample in inside if sample.answer is Answer.HELD]
+        for interruption in rules.runs(inside, _fails):
+            failures = rules.runs(interruption, lambda sample: sample.answer is Answer.VIOLATED)
             untolerated += [
-                m for part in failures if _observed_s(part) > frame.tolerate_s + EPSILON for m in part
+                sample
+                for part in failures
+                if _observed_s(part) > frame.tolerate_s + EPSILON
+                for sample in part
             ]
-            start = max((t for t in held_times if t <= run[0].t), default=opens)
-            end = min((t for t in held_times if t > run[-1].t), default=closes)
+            start = max((t for t in held_times if t <= interruption[0].t), default=opens)
+            end = min((t for t in held_times if t > interruption[-1].t), default=closes)
             if end - start > frame.tolerate_s + 2 * frame.sample_s:
-                untolerated += [mark for mark in run if mark.is_gap]
-            if run[-1].t - run[0].t > frame.tolerate_s + EPSILON:
-                untolerated.append(_unbounded(run[0], "poll more often ('every' in 'observe')"))
-            elif window.phase == "always" and run[-1] is inside[-1]:
-                untolerated.append(_unbounded(run[0], "lengthen the run with an 'after' expectation"))
-    return untolerated + list(_failures_across_flaps(window, marks))
+                untolerated += [sample for sample in interruption if sample.is_gap]
+            if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
+                untolerated.append(
+                    _as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')")
+                )
+            elif window.phase == "always" and interruption[-1] is inside[-1]:
+                untolerated.append(
+                    _as_open_ended_gap(interruption[0], "lengthen the run with an 'after' expectation")
+                )
+    return untolerated + list(_failures_across_flaps(window, samples))
 
 
-def _failures_across_flaps(window: Window, marks: Sequence[SampleResult]) -> Iterator[SampleResult]:
+def _failures_across_flaps(window: Window, samples: Sequence[SampleResult]) -> Iterator[SampleResult]:
     """Yield the failures that go on from flap to flap for longer than tolerated, unless they end between."""
     frame = window.frame
-    decided = [mark for mark in marks if not mark.finding.neutral] if len(frame.spans) > 1 else []
-    for run in rules.runs(decided, _fails):
-        first, last = run[0].t, run[-1].t
-        parts = [min(last, b) - max(first, a) for a, b in frame.spans if a <= last and b >= first]
-        if len(parts) > 1 and sum(parts) > frame.tolerate_s + EPSILON:
-            yield _unbounded(run[0], "lengthen the flaps, or check the condition with 'always'")
+    decided = [sample for sample in samples if not sample.finding.neutral] if len(frame.spans) > 1 else []
+    for interruption in rules.runs(decided, _fails):
+        first, last = interruption[0].t, interruption[-1].t
+        durations = [
+            min(last, closes) - max(first, opens)
+            for opens, closes in frame.spans
+            if opens <= last and closes >= first
+        ]
+        if len(durations) > 1 and sum(durations) > frame.tolerate_s + EPSILON:
+            yield _as_open_ended_gap(
+                interruption[0], "lengthen the flaps, or check the condition with 'always'"
+            )
 
 
-def _fails(mark: SampleResult) -> bool:
-    return mark.answer is Answer.VIOLATED or mark.is_gap
+def _fails(sample: SampleResult) -> bool:
+    return sample.answer is Answer.VIOLATED or sample.is_gap
 
 
 def _observed_s(failure: Sequence[SampleResult]) -> float:
     """Return the time from the first to the last observation of a failure."""
-    first, last = (mark.finding.polled or mark.t for mark in (failure[0], failure[-1]))
+    first, last = (sample.finding.polled or sample.t for sample in (failure[0], failure[-1]))
     return last - first
 
 
-def _unbounded(first: SampleResult, remedy: str) -> SampleResult:
+def _as_open_ended_gap(first: SampleResult, remedy: str) -> SampleResult:
+    """Turn the first sample of a failure whose end was not observed into a gap."""
     reason = f"{first.finding.reason}; the end of this failure was not observed"
     return SampleResult(first.t, first.finding._replace(answer=Answer.UNKNOWN, reason=reason, remedy=remedy))
 
 
-def _cumulative(window: Window, track: Track) -> Resolution:
+def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     """Resolve a condition on the window's whole history, which its last evaluation decides."""
     last, frame = track.last, window.frame
     if last is None:
@@ -134,8 +152,8 @@ def _cumulative(window: Window, track: Track) -> Resolution:
         if track.awaits_witness and (unobserved := window.unobserved_end()):
             return unobserved
         first = SampleResult(track.first_violated or frame.closes, last)
-        resolution = Resolution(Answer.VIOLATED, _dated(window, first), None, last.distance, last.unit)
-        return resolution._replace(caveats=last.caveats, failed_at=_time(first))
+        resolution = Resolution(Answer.VIOLATED, _timed_reason(window, first), None, last.distance, last.unit)
+        return resolution._replace(caveats=last.caveats, failed_at=_failure_time(first))
     if frame.cut_short:
         return window.incomplete()
     if last.answer is not Answer.HELD:
@@ -147,13 +165,14 @@ def _cumulative(window: Window, track: Track) -> Resolution:
 
 def _has_capped_share(track: Track) -> bool:
     """Return whether ``exactly`` or ``at most`` lets a later event change the result in either direction."""
-    return any(one.has_capped_share() for one in predicates(track.that))
+    return any(predicate.has_capped_share() for predicate in predicates(track.that))
 
 
-def _time(mark: SampleResult) -> float | None:
-    return None if mark.finding.overall else mark.t
+def _failure_time(sample: SampleResult) -> float | None:
+    return None if sample.finding.overall else sample.t
 
 
-def _dated(window: Window, mark: SampleResult) -> str:
-    when = "" if mark.finding.overall else f"at {mark.t - window.frame.zero:.1f} s: "
-    return when + mark.finding.reason
+def _timed_reason(window: Window, sample: SampleResult) -> str:
+    """Return a sample's reason, prefixed with its time unless it is about the whole run."""
+    when = "" if sample.finding.overall else f"at {sample.t - window.frame.zero:.1f} s: "
+    return when + sample.finding.reason

@@ -92,13 +92,20 @@ def judge(
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
     journal = events if isinstance(events, Reader) else Upgraded(events)
-    index, count = index_of(journal)
+    index, event_count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    deadlines = (within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after")
+    deadlines = (
+        within_and_hold(expectation, units)[0]
+        for expectation in scenario.expect
+        if expectation.phase == "after"
+    )
     index.loads.recovery_s = max(deadlines, default=0.0)
     proofs = prove(index)
     if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
-        scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
+        scenario = replace(
+            scenario,
+            expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
+        )
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
@@ -111,25 +118,29 @@ def judge(
         ]
         cases = cases if stages else [replace(case, stages={}) for case in cases]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
-        waits = list(conditions(scenario, index))
+        stop_conditions = list(conditions(scenario, index))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         peers = PeerComparisons(history)
-        _replay(islice(journal, count), history, peers, cases, waits, units)
+        _replay(islice(journal, event_count), history, peers, cases, stop_conditions, units)
         # If the steady state was too short to show the block gaps, judge again with those of the whole run.
-        late = history.learned_late(facts_needing_interval(scenario))
+        late_intervals = history.learned_late(facts_needing_interval(scenario))
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
-        if history.memory.hindsight or history.memory.possible_gaps_s or not (late or possible_gaps_s):
+        if (
+            history.memory.hindsight
+            or history.memory.possible_gaps_s
+            or not (late_intervals or possible_gaps_s)
+        ):
             break
         history = History(index, required_facts(scenario), groups=declarations(scenario.network))
         history.memory.random_facts = random_facts(scenario)
-        history.memory.hindsight, history.memory.possible_gaps_s = late, possible_gaps_s
+        history.memory.hindsight, history.memory.possible_gaps_s = late_intervals, possible_gaps_s
     review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
-    injected = [p for p in proofs.values() if not index.header.get("undisturbed")]
-    faults = tuple(p.verdict(index.start) for p in injected)
-    wait_reasons = [c.why_unknown for c in waits]
+    injected = [proof for proof in proofs.values() if not index.header.get("undisturbed")]
+    faults = tuple(proof.verdict(index.start) for proof in injected)
+    unknown_conditions = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
-    evidence = index, expectations, faults, wait_reasons, unexcused(containers)
+    evidence = index, expectations, faults, unknown_conditions, unexcused(containers)
     verdict, code, reasons = conclude(*evidence)
     header = index.header
     return Verdict(
@@ -160,7 +171,9 @@ def judge(
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
     """Return the facts whose ``progress`` failed at some sample."""
     tracks = (track for case in cases for track in case.window.members)
-    failed = (t.that for t in tracks if any(mark.answer is Answer.VIOLATED for mark in t.marks))
+    failed = (
+        track.that for track in tracks if any(sample.answer is Answer.VIOLATED for sample in track.marks)
+    )
     return {fact for expression in failed if (fact := progress_fact(expression))}
 
 
@@ -189,6 +202,7 @@ def _cases(
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> list[Case]:
+    """Return the cases of an expectation, one for each of its windows."""
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
@@ -251,11 +265,11 @@ def _replay(
     history: History,
     peers: PeerComparisons,
     cases: Sequence[Case],
-    waited_for: Sequence[WatchedCondition],
+    stop_conditions: Sequence[WatchedCondition],
     units: Mapping[str, float],
 ) -> None:
     """Replay the journal, passing each expectation window and stop condition its relevant samples."""
-    windows = [w for case in cases for w in case.windows() if w.frame.spans]
+    windows = [window for case in cases for window in case.windows() if window.frame.spans]
 
     def view(window: Window, now: Snapshot, until: float) -> View:
         frame = window.frame
@@ -292,10 +306,10 @@ def _replay(
             for window in windows:
                 if window.wants(snapshot.t):
                     window.feed(view(window, snapshot, snapshot.t))
-            for one in waited_for:
-                if one.start <= snapshot.t <= one.end:
-                    since = one.start
-                    one.feed(
+            for condition in stop_conditions:
+                if condition.start <= snapshot.t <= condition.end:
+                    since = condition.start
+                    condition.feed(
                         view_of(
                             history,
                             snapshot,
@@ -317,6 +331,7 @@ def _verdict(
     units: Mapping[str, float],
     stalls: StallReview,
 ) -> ExpectationVerdict:
+    """Resolve one case, allowing for host stalls and unverified faults, and build its verdict."""
     window = case.window
     result = stalls.review(resolve(window), window, case.extended)
     if case.ramps:

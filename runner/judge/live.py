@@ -72,6 +72,7 @@ class _Streak:
     last: Finding = NOTHING_SEEN
 
     def feed(self, t: float, finding: Finding) -> None:
+        """Record a result. Anything but held ends the streak."""
         self.last = finding
         if finding.answer is not Answer.HELD:
             self.since = None
@@ -87,7 +88,9 @@ class LiveJudge:
         self._units = scenario.network.units
         self.history = History(groups=declarations(scenario.network))
         self.history.memory.random_facts = random_facts(scenario)
-        self._before = {e.name: _Streak() for e in scenario.expect if e.phase == "before"}
+        self._before = {
+            expectation.name: _Streak() for expectation in scenario.expect if expectation.phase == "before"
+        }
         self._recoveries: dict[tuple[str, str], LiveRecovery] = {}
         """The ``after`` windows that have opened, by expectation and occurrence."""
         self._followed: list[LiveRecovery] = []
@@ -138,20 +141,20 @@ class LiveJudge:
             return {}
         zero = self.history.zero or 0.0
         view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
-        return {n: comparable(view, n) for n, v in now.nodes.items() if v.answers}
+        return {name: comparable(view, name) for name, node in now.nodes.items() if node.answers}
 
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
         now, zero = self.history.snapshot, self.history.zero or 0.0
-        unknown = f"cannot select targets: the graph '{name}' is unknown"
+        problem = f"cannot select targets: the graph '{name}' is unknown"
         if now is None:
-            raise ChoiceError(f"{unknown}: nothing was observed yet")
+            raise ChoiceError(f"{problem}: nothing was observed yet")
         view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
         if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
-            raise ChoiceError(f"{unknown}: there is no current peer list of {names(list(missing))}")
+            raise ChoiceError(f"{problem}: there is no current peer list of {names(list(missing))}")
         edges = adjacency(view, name)
         if edges is None:
-            raise ChoiceError(f"{unknown}: it was not observed")
+            raise ChoiceError(f"{problem}: it was not observed")
         return edges
 
     def patterns(self) -> dict[str, str]:
@@ -173,37 +176,41 @@ class LiveJudge:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
         if self.history.snapshot is None:
             return SteadyStatus(False, reason="nothing was observed yet")
-        expectations = [e for e in self._scenario.expect if e.phase == "before"]
+        expectations = [expectation for expectation in self._scenario.expect if expectation.phase == "before"]
         if not expectations:
-            finding = self._all_respond()
-            late = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
-            if late and not finding.reached:
+            status = self._all_respond()
+            is_overdue = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
+            if is_overdue and not status.reached:
                 return replace(
-                    finding, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {finding.reason}"
+                    status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
                 )
-            return self._unpaced(now, BEFORE_WITHIN_S) or finding if finding.reached else finding
-        missing = []
+            if not status.reached:
+                return status
+            return self._await_intervals(now, BEFORE_WITHIN_S) or status
+        pending_reasons = []
         for expectation in expectations:
-            run = self._before[expectation.name]
+            streak = self._before[expectation.name]
             within, hold = within_and_hold(expectation, self._units, self.history.hold_s())
-            seen = self.history.snapshot.t
-            if run.since is not None and seen - run.since >= hold - SLACK_S:
+            sampled_at = self.history.snapshot.t
+            if streak.since is not None and sampled_at - streak.since >= hold - SLACK_S:
                 continue
             limit = (self.history.first_sample or now) + within
-            if now > limit and (run.since is None or run.since > limit):
+            if now > limit and (streak.since is None or streak.since > limit):
                 return SteadyStatus(
-                    False, True, f"{expectation.name}: not met within {within:g} s: {run.last.reason}"
+                    False, True, f"{expectation.name}: not met within {within:g} s: {streak.last.reason}"
                 )
-            if run.since is None:
-                missing.append(run.last.reason)
+            if streak.since is None:
+                pending_reasons.append(streak.last.reason)
             else:
-                missing.append(f"{expectation.name} has held for {seen - run.since:.1f} s of {hold:g} s")
-        if missing:
-            return SteadyStatus(False, reason="; ".join(dict.fromkeys(missing)))
-        allowance_s = max(within_and_hold(e, self._units)[0] for e in expectations)
-        return self._unpaced(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
+                pending_reasons.append(
+                    f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold:g} s"
+                )
+        if pending_reasons:
+            return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
+        allowance_s = max(within_and_hold(expectation, self._units)[0] for expectation in expectations)
+        return self._await_intervals(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
 
-    def _unpaced(self, now: float, allowance_s: float) -> SteadyStatus | None:
+    def _await_intervals(self, now: float, allowance_s: float) -> SteadyStatus | None:
         """Return a pending status while an interval needed to judge progress is still unknown.
 
         Return None once all intervals are known or ``allowance_s`` has elapsed.
@@ -211,21 +218,25 @@ class LiveJudge:
         if now > (self.history.first_sample or now) + allowance_s:
             return None
         memory = self.history.memory
-        slow = [
+        unlearned = [
             fact
             for fact in facts_needing_interval(self._scenario)
             for layer in memory.by_layer.values() or (memory,)
             if fact in layer.paces and not layer.paces[fact].is_established(now)
         ]
         return (
-            SteadyStatus(False, reason=f"learning how often {slow[0]} rises (declare 'interval' to skip)")
-            if slow
+            SteadyStatus(
+                False, reason=f"learning how often {unlearned[0]} rises (declare 'interval' to skip)"
+            )
+            if unlearned
             else None
         )
 
     def pending(self, now: float) -> list[ExpectationStatus]:
         """Return the state of every expectation at ``now`` (run clock), for the live view."""
-        return [p for e in self._scenario.expect for p in self._pending(e, now)]
+        return [
+            status for expectation in self._scenario.expect for status in self._statuses(expectation, now)
+        ]
 
     # -- internals
 
@@ -239,6 +250,7 @@ class LiveJudge:
         counted: float | None = None,
         occurrence: str = "",
     ) -> Finding:
+        """Evaluate an expression on the latest sample, in a window that opened at ``since`` (run clock)."""
         now = self.history.snapshot
         if now is None:
             return NOTHING_SEEN
@@ -256,16 +268,20 @@ class LiveJudge:
         return evaluate(expression, view)
 
     def _all_respond(self) -> SteadyStatus:
+        """Return a status that is reached unless a node that is not down failed to respond."""
         now = self.history.snapshot
         assert now is not None
         silent = {
-            v.name: no_response(v)[1] for v in now.unresponsive if v.answers is False and v.status != "down"
+            node.name: no_response(node)[1]
+            for node in now.unresponsive
+            if node.answers is False and node.status != "down"
         }
         if silent:
             return SteadyStatus(False, reason=grouped(silent))
         return SteadyStatus(True, learnt=self.learnt())
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
+        """Update the streak of each ``before`` expectation with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
                 first = self.history.first_sample or snapshot.t
@@ -274,7 +290,7 @@ class LiveJudge:
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
-        for expectation in (e for e in self._scenario.expect if e.phase == "after"):
+        for expectation in (candidate for candidate in self._scenario.expect if candidate.phase == "after"):
             for name, opens, begun in self._opened(expectation):
                 recovery = self._recoveries[expectation.name, name] = self._recovery(
                     expectation, name, opens, begun
@@ -285,19 +301,21 @@ class LiveJudge:
                         self.history.occurrences.values(), own_faults, opens, expectation.despite
                     )
                     self._feed(recovery, snapshot.t, name, others.excused_from)
-        self._followed = [one for one in self._followed if not one.is_closed(snapshot.t)]
-        for recovery in (one for one in self._followed if one.wants(snapshot.t)):
+        self._followed = [followed for followed in self._followed if not followed.is_closed(snapshot.t)]
+        for recovery in (followed for followed in self._followed if followed.wants(snapshot.t)):
             self._feed(recovery, snapshot.t, "", inf)
 
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, begun: float
     ) -> LiveRecovery:
-        known = self._recoveries.get((expectation.name, occurrence))
-        if known and abs(known.opens - opens) <= LATER_S:
-            return known
+        """Return the tracker of a recovery window; a new one if its opening time has moved."""
+        existing = self._recoveries.get((expectation.name, occurrence))
+        if existing and abs(existing.opens - opens) <= LATER_S:
+            return existing
         return LiveRecovery(expectation, self._times(expectation, begun, opens), begun, LATER_S)
 
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
+        """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker."""
         expression = recovery.expectation.that
         finding = self._evaluate(expression, "after", recovery.opens, recovery.begun, occurrence=occurrence)
         recovery.feed(t, finding, self.history.memory.sample_s, excused_from)
@@ -311,16 +329,22 @@ class LiveJudge:
         now = self.history.snapshot
         if now is None:
             return False
-        if any(one.is_undecided(now.t) for one in self._recoveries.values()):
+        if any(recovery.is_undecided(now.t) for recovery in self._recoveries.values()):
             return True
-        return any(not exceeds_resolution(now.t - t, self.history.memory.sample_s) for t in self._due(now))
+        return any(
+            not exceeds_resolution(now.t - t, self.history.memory.sample_s) for t in self._halt_deadlines(now)
+        )
 
-    def _due(self, now: Snapshot) -> Iterator[float]:
+    def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
         """Yield the times from which a halt of each restarted node would violate an ``always``."""
         view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
-        for one in (e for e in self._scenario.expect if e.phase == "always" and self.history.memory.down):
-            tolerate_s = one.tolerate.seconds(self._units) if one.tolerate else 0.0
-            yield from progress_due(one.that, view, tolerate_s).values()
+        for expectation in (
+            candidate
+            for candidate in self._scenario.expect
+            if candidate.phase == "always" and self.history.memory.down
+        ):
+            tolerate_s = expectation.tolerate.seconds(self._units) if expectation.tolerate else 0.0
+            yield from progress_due(expectation.that, view, tolerate_s).values()
 
     @property
     def awaits_start(self) -> bool:
@@ -329,18 +353,18 @@ class LiveJudge:
         A node that is still unresponsive when its start-up grace ends is observed for another resolution.
         """
         now, memory = self.history.snapshot, self.history.memory
-        phases = {e.phase for e in self._scenario.expect}
+        phases = {expectation.phase for expectation in self._scenario.expect}
         if now is None or "always" not in phases:
-            slow = (spans[-1][1] for spans in memory.slow_starts.values())
-            return now is not None and "during" in phases and any(until >= now.t for until in slow)
+            grace_ends = (spans[-1][1] for spans in memory.slow_starts.values())
+            return now is not None and "during" in phases and any(until >= now.t for until in grace_ends)
         for name, spans in memory.down.items():
-            node, back = now.nodes.get(name), spans[-1][1] if spans else None
+            node, resumed_at = now.nodes.get(name), spans[-1][1] if spans else None
             if node is None:
                 continue
             if node.status == "starting" or node.grace != "none":
                 return True
             is_up = node.answers and node.unready is None
-            if not (is_up or back is None or exceeds_resolution(now.t - back, memory.sample_s)):
+            if not (is_up or resumed_at is None or exceeds_resolution(now.t - resumed_at, memory.sample_s)):
                 return True
         return False
 
@@ -348,10 +372,13 @@ class LiveJudge:
         return window_times(expectation, self._units, begins, ends)
 
     def _occurrences(self, expectation: Expectation) -> list[Occurrence]:
+        """Return the occurrences that an expectation refers to. ``faults`` means all temporary ones."""
         occurrences = self.history.occurrences.values()
         if expectation.of == "faults":
-            return [t for t in occurrences if not t.permanent]
-        return [t for t in occurrences if expectation.of in (t.step, t.name)]
+            return [occurrence for occurrence in occurrences if not occurrence.permanent]
+        return [
+            occurrence for occurrence in occurrences if expectation.of in (occurrence.step, occurrence.name)
+        ]
 
     def _ended(self, occurrence: Occurrence) -> float | None:
         """Return the time at which the fault occurrence actually ended, or None if it has not."""
@@ -369,25 +396,27 @@ class LiveJudge:
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
         occurrences = self._occurrences(expectation)
-        ends = [(o, self._ended(o)) for o in occurrences]
+        ends = [(occurrence, self._ended(occurrence)) for occurrence in occurrences]
         if expectation.of == "faults":
-            end_times = [e for _, e in ends if e is not None]
-            counts = Counter(o.step for o in self.history.occurrences.values())
-            undecided = any(
-                counts[s.name] < (s.repeat.times if s.repeat else 1) for s in self._scenario.timeline
+            end_times = [end for _, end in ends if end is not None]
+            counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
+            has_unplanned_steps = any(
+                counts[step.name] < (step.repeat.times if step.repeat else 1)
+                for step in self._scenario.timeline
             )
-            if not occurrences or undecided or len(end_times) < len(occurrences):
+            if not occurrences or has_unplanned_steps or len(end_times) < len(occurrences):
                 return []
-            return [("faults", max(end_times), min(o.start for o in occurrences))]
-        return [(o.name, e, o.start) for o, e in ends if e is not None]
+            return [("faults", max(end_times), min(occurrence.start for occurrence in occurrences))]
+        return [(occurrence.name, end, occurrence.start) for occurrence, end in ends if end is not None]
 
-    def _pending(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
+    def _statuses(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
+        """Return the provisional status of each window of an expectation."""
         name, phase = expectation.name, expectation.phase
         if phase == "before":
-            run = self._before[name]
-            held_s = 0.0 if run.since is None else now - run.since
+            streak = self._before[name]
+            held_s = 0.0 if streak.since is None else now - streak.since
             state: Literal["open", "held"] = "open" if self.history.zero is None else "held"
-            return [ExpectationStatus(name, phase, "", state, run.last.answer, run.last.reason, held_s)]
+            return [ExpectationStatus(name, phase, "", state, streak.last.answer, streak.last.reason, held_s)]
         if phase == "always":
             if self.history.zero is None:
                 return [
@@ -398,11 +427,15 @@ class LiveJudge:
             return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
         if phase == "during":
             return [
-                self._during(expectation, occurrence, now) for occurrence in self._occurrences(expectation)
+                self._during_status(expectation, occurrence, now)
+                for occurrence in self._occurrences(expectation)
             ]
-        return [self._after(expectation, *window, now) for window in self._opened(expectation)]
+        return [self._after_status(expectation, *window, now) for window in self._opened(expectation)]
 
-    def _during(self, expectation: Expectation, occurrence: Occurrence, now: float) -> ExpectationStatus:
+    def _during_status(
+        self, expectation: Expectation, occurrence: Occurrence, now: float
+    ) -> ExpectationStatus:
+        """Return the status of a ``during`` window: waiting, closed, or open with its current result."""
         opens = self._times(expectation, occurrence.start, occurrence.end).opens + EDGE_S
         name = expectation.name
         if now < opens:
@@ -421,20 +454,21 @@ class LiveJudge:
             counted=occurrence.start,
             occurrence=occurrence.name,
         )
-        left = None if occurrence.end is None else occurrence.end - now
+        remaining_s = None if occurrence.end is None else occurrence.end - now
         return ExpectationStatus(
-            name, "during", occurrence.name, "open", finding.answer, finding.reason, left_s=left
+            name, "during", occurrence.name, "open", finding.answer, finding.reason, left_s=remaining_s
         )
 
-    def _after(
+    def _after_status(
         self, expectation: Expectation, occurrence: str, opens: float, begun: float, now: float
     ) -> ExpectationStatus:
+        """Return the status of an ``after`` window: open, recovered or closed."""
         recovery = self._recovery(expectation, occurrence, opens, begun)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"
         start, last = recovery.hold.start, recovery.last
-        held_s, left = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
+        held_s, remaining_s = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name, "after", occurrence, state, last.answer, last.reason, held_s, left
+            expectation.name, "after", occurrence, state, last.answer, last.reason, held_s, remaining_s
         )

@@ -40,13 +40,13 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     (result,) = judge(scenario, journal).expectations
     expectation = as_checked(scenario.expect[0], index)
     (frame,) = frames_of(expectation, index, prove(index), scenario.network.units)
-    called = index.checks[expectation.name]
-    remaining_s = max(frame.closes, called) + index.every() + SETTLE_S - index.last_t
+    called_at = index.checks[expectation.name]
+    remaining_s = max(frame.closes, called_at) + index.every() + SETTLE_S - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
     is_final = remaining_s <= (-allowance_s if result.verdict == "unknown" else 0)
-    is_current = max(index.samples[-1:], default=called) >= called + frame.hold_s
+    is_current = max(index.samples[-1:], default=called_at) >= called_at + frame.hold_s
     has_recovered = is_current and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)
 

@@ -36,8 +36,8 @@ class NodeResults:
         self.first.setdefault(answer, reason)
         start = t
         if measured_from is not None and answer is Answer.HELD and self._spans:
-            pending_since, before = self._spans[-1]
-            start = min(t, max(measured_from, pending_since)) if before is Answer.UNKNOWN else t
+            pending_since, previous_answer = self._spans[-1]
+            start = min(t, max(measured_from, pending_since)) if previous_answer is Answer.UNKNOWN else t
         self._spans.append((start, answer))
         self._ends.append(t)
 

@@ -52,46 +52,73 @@ def other_faults(
 
     Only a fault that begins after their end, or one named in ``despite``, excuses a relapse.
     """
-    every = list(occurrences)
-    judged = [one for one in every if one.name in own_faults]
-    ended = min(opens, max((one.end for one in judged if one.end is not None), default=opens)) - EDGE_S
-    others = [one for one in every if one.name not in own_faults and _last_effect(one) >= ended]
-    excuses = [(at, one.name) for one in others if (at := _excuses_from(one, ended, despite)) < inf]
+    all_occurrences = list(occurrences)
+    own = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
+    own_end = (
+        min(opens, max((occurrence.end for occurrence in own if occurrence.end is not None), default=opens))
+        - EDGE_S
+    )
+    others = [
+        occurrence
+        for occurrence in all_occurrences
+        if occurrence.name not in own_faults and _last_effect(occurrence) >= own_end
+    ]
+    excuses = [
+        (at, occurrence.name)
+        for occurrence in others
+        if (at := _excuses_from(occurrence, own_end, despite)) < inf
+    ]
     excused_from, excusing = min(excuses, default=(inf, ""))
     return OtherFaults(
         bool(others),
         excusing,
         excused_from - EDGE_S,
-        tuple(disturbance for one in others for disturbance in _disturbances(one, ended)),
-        frozenset(_stopped(judged, others, opens)),
+        tuple(disturbance for occurrence in others for disturbance in _disturbances(occurrence, own_end)),
+        frozenset(_stopped(own, others, opens)),
     )
 
 
-def _last_effect(one: Occurrence) -> float:
-    return max((inf if i.end is None else i.end for i in one.intervals), default=one.start)
+def _last_effect(occurrence: Occurrence) -> float:
+    """Return when an occurrence's last interval ends; infinite if it never does."""
+    return max(
+        (inf if interval.end is None else interval.end for interval in occurrence.intervals),
+        default=occurrence.start,
+    )
 
 
-def _excuses_from(one: Occurrence, ended: float, despite: Collection[str]) -> float:
-    if one.start < ended and {one.step, one.name}.isdisjoint(despite):
+def _excuses_from(occurrence: Occurrence, own_end: float, despite: Collection[str]) -> float:
+    """Return the time from which another fault excuses a relapse; infinite if it never does.
+
+    A fault that began before the window's own fault ended (``own_end``) must be listed in ``despite``.
+    """
+    if occurrence.start < own_end and {occurrence.step, occurrence.name}.isdisjoint(despite):
         return inf
-    return min((i.start for i in one.intervals if i.end is None or i.end >= ended), default=inf)
+    return min(
+        (
+            interval.start
+            for interval in occurrence.intervals
+            if interval.end is None or interval.end >= own_end
+        ),
+        default=inf,
+    )
 
 
-def _disturbances(one: Occurrence, ended: float) -> Iterator[Disturbance]:
-    for interval in one.intervals:
-        if interval.start >= ended:
-            yield Disturbance(one.name, interval.start, interval.end or interval.start)
-        elif interval.end is not None and interval.end >= ended and one.claims & STOPPING_CLAIMS:
-            yield Disturbance(one.name, interval.end, interval.end)
+def _disturbances(occurrence: Occurrence, own_end: float) -> Iterator[Disturbance]:
+    """Yield each time from ``own_end`` on at which another fault starts again or brings nodes back."""
+    for interval in occurrence.intervals:
+        if interval.start >= own_end:
+            yield Disturbance(occurrence.name, interval.start, interval.end or interval.start)
+        elif interval.end is not None and interval.end >= own_end and occurrence.claims & STOPPING_CLAIMS:
+            yield Disturbance(occurrence.name, interval.end, interval.end)
 
 
-def _stopped(judged: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[str]:
+def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[str]:
     """Yield the nodes that other faults stop. One that is stopped for good only counts as the sole target."""
-    begun = min((one.start for one in judged), default=inf)
-    targets = {node for one in judged for node in one.targets}
-    for one in others:
-        for interval in one.intervals if one.claims & STOPPING_CLAIMS else ():
-            nodes = set(one.targets if interval.units is None else interval.units)
+    begun = min((occurrence.start for occurrence in own), default=inf)
+    targets = {node for occurrence in own for node in occurrence.targets}
+    for occurrence in others:
+        for interval in occurrence.intervals if occurrence.claims & STOPPING_CLAIMS else ():
+            nodes = set(occurrence.targets if interval.units is None else interval.units)
             if interval.start < begun or (interval.end is not None and interval.end < opens):
                 continue
             if interval.end is not None or (targets and targets <= nodes):

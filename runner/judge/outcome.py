@@ -30,17 +30,17 @@ _END_REASONS = {
 
 def abnormal_end(index: JournalIndex) -> str:
     """Describe why the run ended abnormally, or return an empty string."""
-    why = index.end_reason
-    if why in ("plan", "end", *EARLY):
+    reason = index.end_reason
+    if reason in ("plan", "end", *EARLY):
         return ""
     detail = str(index.end.get("detail") or "") if index.end else ""
-    text = _END_REASONS.get(why, f"the run ended ({why})")
+    text = _END_REASONS.get(reason, f"the run ended ({reason})")
     return f"{text}: {detail}" if detail else text
 
 
 def undecided(index: JournalIndex) -> bool:
     """Check whether the run aborted only because the steady state or a trigger was never met."""
-    unmet = any(e.get("met") is False for e in index.triggers)
+    unmet = any(trigger.get("met") is False for trigger in index.triggers)
     return index.end_reason == "abort" and (index.zero is None or unmet)
 
 
@@ -58,42 +58,62 @@ def conclude(
     unverified = [text for text in unverified if text]
     if not expectations and not index.header.get("led"):
         unverified.append(NOTHING_EXPECTED)
-    left = index.left_behind
-    stayed = [f for f in faults if f.healed is False]
-    violated = [e for e in expectations if e.verdict == "violated"]
-    unknown = [e for e in expectations if e.verdict == "unknown"]
-    unproved = [f for f in faults if _is_unverified(f)]
-    broken = abnormal_end(index)
-    lost = [o.text(index.start) for o in index.outages if o.since < index.closed]
-    lost += index.command_failures
-    reasons = [f"could not be healed: {text}" for text in left]
-    reasons += [f"'{f.name}' is not healed: {f.reason}" for f in stayed if f.reason not in left]
-    reasons += [broken] if broken else []
-    reasons += [f"{e.name}: {e.reason}" for e in sorted(violated, key=lambda e: e.phase != "always")]
-    reasons += [one.text for one in containers] + lost
-    reasons += [
-        unproved_reason(f)
-        for f in sorted(unproved, key=lambda f: f.effective is not False)
-        if f not in stayed
+    left_behind = index.left_behind
+    unhealed = [fault for fault in faults if fault.healed is False]
+    violated = [result for result in expectations if result.verdict == "violated"]
+    unknown = [result for result in expectations if result.verdict == "unknown"]
+    unproved = [fault for fault in faults if _is_unverified(fault)]
+    early_end = abnormal_end(index)
+    infrastructure_problems = [
+        outage.text(index.start) for outage in index.outages if outage.since < index.closed
     ]
-    reasons += [f"{e.name}: {e.reason}" for e in unknown] + unverified
+    infrastructure_problems += index.command_failures
+    reasons = [f"could not be healed: {text}" for text in left_behind]
+    reasons += [
+        f"'{fault.name}' is not healed: {fault.reason}"
+        for fault in unhealed
+        if fault.reason not in left_behind
+    ]
+    reasons += [early_end] if early_end else []
+    reasons += [
+        f"{result.name}: {result.reason}"
+        for result in sorted(violated, key=lambda result: result.phase != "always")
+    ]
+    reasons += [failure.text for failure in containers] + infrastructure_problems
+    reasons += [
+        unproved_reason(fault)
+        for fault in sorted(unproved, key=lambda fault: fault.effective is not False)
+        if fault not in unhealed
+    ]
+    reasons += [f"{result.name}: {result.reason}" for result in unknown] + unverified
     reasons += _unmentioned_crash(index, reasons)
     verdict: Outcome = "held"
     if violated:
         verdict = "violated"
-    elif unknown or unverified or unproved or stayed or left or broken or lost or containers:
+    elif (
+        unknown
+        or unverified
+        or unproved
+        or unhealed
+        or left_behind
+        or early_end
+        or infrastructure_problems
+        or containers
+    ):
         verdict = "inconclusive"
     code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
-    if broken and not undecided(index):
+    if early_end and not undecided(index):
         code = ABORTED
-    if left or stayed:
+    if left_behind or unhealed:
         code = NOT_HEALED
     if not reasons:
-        no_ops = {name for name, one in index.occurrences.items() if "undisturbed" in one.claims}
+        no_ops = {
+            name for name, occurrence in index.occurrences.items() if "undisturbed" in occurrence.claims
+        }
         injected = [fault for fault in faults if fault.name not in no_ops]
         is_control = index.header.get("undisturbed") or (no_ops and not injected)
-        left_out = ", without any fault" if is_control else ""
-        reasons = [_held_summary(expectations, injected, left_out) + _watched(index, expectations)]
+        control_note = ", without any fault" if is_control else ""
+        reasons = [_held_summary(expectations, injected, control_note) + _watched(index, expectations)]
     return verdict, code, tuple(dict.fromkeys(reasons))
 
 
@@ -110,13 +130,13 @@ def gaps(
 ) -> tuple[str, ...]:
     """Return the kinds of gap that make a run inconclusive. ``conditions`` describes unknown ones."""
     applies = {
-        "heal": index.left_behind or any(f.healed is False for f in faults),
+        "heal": index.left_behind or any(fault.healed is False for fault in faults),
         "early_end": abnormal_end(index),
-        "host": any(o.since < index.closed for o in index.outages),
+        "host": any(outage.since < index.closed for outage in index.outages),
         "command": index.command_failures,
         "container": containers,
         "fault": any(map(_is_unverified, faults)),
-        "expectation": not expectations or any(e.verdict == "unknown" for e in expectations),
+        "expectation": not expectations or any(result.verdict == "unknown" for result in expectations),
         "stop_condition": any(conditions),
     }
     return tuple(kind for kind, is_present in applies.items() if is_present)
@@ -130,16 +150,19 @@ def remedies(
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
     """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first."""
-    unhealed = index.left_behind or any(f.healed is False for f in faults)
+    unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
-        **{REMEDIES[one.cause]: True for one in containers},
+        **{REMEDIES[failure.cause]: True for failure in containers},
         "remove the cause of the early end and repeat the run": abnormal_end(index) and index.zero,
-        "restore the lost host and repeat the run": any(o.since < index.closed for o in index.outages),
+        "restore the lost host and repeat the run": any(
+            outage.since < index.closed for outage in index.outages
+        ),
         failed_commands.REMEDY: index.command_failures,
-        UNVERIFIED: not abnormal_end(index) and any(_is_unverified(f) and not f.remedy for f in faults),
-        **{f.remedy: f.remedy for f in faults},
-        **{e.remedy: e.remedy for e in expectations},
+        UNVERIFIED: not abnormal_end(index)
+        and any(_is_unverified(fault) and not fault.remedy for fault in faults),
+        **{fault.remedy: fault.remedy for fault in faults},
+        **{result.remedy: result.remedy for result in expectations},
         "make the nodes report the facts that 'abort' and 'until' use": any(unverified),
         "add an expectation under 'expect'": not expectations,
     }
@@ -148,14 +171,21 @@ def remedies(
 
 def _watched(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
     """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
-    if index.end_reason != "decided" or all(e.phase != "always" for e in expectations):
+    if index.end_reason != "decided" or all(result.phase != "always" for result in expectations):
         return ""
     return f"; 'always' was watched for {index.closed - index.start:.0f} s"
 
 
 def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
     """Quote the first panic of a run that did not hold, unless a reason already does."""
-    crash = next((c for c in index.processes.crashes if c.text and c.t <= index.closed), None)
+    crash = next(
+        (
+            candidate
+            for candidate in index.processes.crashes
+            if candidate.text and candidate.t <= index.closed
+        ),
+        None,
+    )
     if crash is None or not reasons or any(crash.text in reason for reason in reasons):
         return []
     return [f"{crash.node} crashed ({crash.how}){crash.quote}"]
@@ -173,13 +203,16 @@ def unproved_reason(fault: FaultVerdict) -> str:
 
 
 def _held_summary(
-    expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], left_out: str
+    expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], control_note: str
 ) -> str:
+    """Summarize a held run: its expectations, its faults and its slowest recovery."""
     slowest = max(
-        (e for e in expectations if e.recovery_s is not None), key=lambda e: e.recovery_s or 0.0, default=None
+        (result for result in expectations if result.recovery_s is not None),
+        key=lambda result: result.recovery_s or 0.0,
+        default=None,
     )
-    many = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
-    text = (f"{many} held" if expectations else "nothing was expected") + left_out
+    subject = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
+    text = (f"{subject} held" if expectations else "nothing was expected") + control_note
     text = ", ".join([text, *fault_summary(faults)])
     if slowest is not None:
         text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
@@ -189,18 +222,20 @@ def _held_summary(
 def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     """Describe the faults, activities and requests of a held run."""
     parts = []
-    done = sum(f.kind == "activity" for f in faults)
-    proved = [f for f in faults if f.kind not in ("activity", "request")]
-    unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]
-    if verified := len(proved) - len(unseen):
+    activities = sum(fault.kind == "activity" for fault in faults)
+    proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
+    heal_unchecked = [fault for fault in proved if fault.healed is None and fault.ended_by != "plan"]
+    if verified := len(proved) - len(heal_unchecked):
         parts.append(
             f"{verified} faults verified and healed" if verified > 1 else "the fault verified and healed"
         )
-    if unseen:
-        listing = ", ".join(f"'{f.name}'" for f in unseen[:3]) + (" and others" if len(unseen) > 3 else "")
+    if heal_unchecked:
+        listing = ", ".join(f"'{fault.name}'" for fault in heal_unchecked[:3]) + (
+            " and others" if len(heal_unchecked) > 3 else ""
+        )
         parts.append(f"{listing} verified until the end of the run (heal not checked)")
-    if done:
-        parts.append(f"{done} activities completed" if done > 1 else "the activity completed")
-    if sent := sum(f.kind == "request" for f in faults):
-        parts.append(f"{sent} requests completed" if sent > 1 else "the request completed")
+    if activities:
+        parts.append(f"{activities} activities completed" if activities > 1 else "the activity completed")
+    if requests := sum(fault.kind == "request" for fault in faults):
+        parts.append(f"{requests} requests completed" if requests > 1 else "the request completed")
     return parts

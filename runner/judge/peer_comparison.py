@@ -35,8 +35,8 @@ class PeerComparisons:
             if graph.lists and name not in self._graphs:
                 self._graphs[name] = _Comparison()
             if name in self._graphs and now.overlay is not None:
-                near = neighbours(now.overlay, self._history.roster.members)
-                self._graphs[name].feed(now.t - zero, graph.lists, near, now)
+                neighbors = neighbours(now.overlay, self._history.roster.members)
+                self._graphs[name].feed(now.t - zero, graph.lists, neighbors, now)
 
     def results(self) -> dict[str, PeerComparison]:
         """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
@@ -60,23 +60,29 @@ class _Comparison:
     def feed(
         self, t: float, lists: Mapping[str, frozenset[str]], near: Mapping[str, frozenset[str]], now: Snapshot
     ) -> None:
+        """Open, extend and close the intervals in which a node lists a peer without a live connection.
+
+        ``lists`` has the peers that each node reports, and ``near`` its observed neighbors.
+        """
         stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
-        for node in [n for n in self._live if n not in lists]:
+        for node in [tracked for tracked in self._live if tracked not in lists]:
             if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
                 del self._live[node]
                 for peer in list(self._open[node]):
                     self._close(node, peer, "unobserved")
         for node, listed in lists.items():
-            before, live = self._live.get(node, frozenset()), (listed & near[node]) - stopped
+            previously_live, live = self._live.get(node, frozenset()), (listed & near[node]) - stopped
             # A peer that is gone from both graphs at once was lost only if a fault explains it.
-            unreachable = {peer for peer in before - listed if peer in stopped or _is_cut(now, node, peer)}
+            unreachable = {
+                peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
+            }
             for peer in sorted(((listed - live) | unreachable) - self._open[node].keys()):
                 stale = StalePeer(
                     node=node,
                     peer=peer,
                     from_s=t,
                     duration_s=0.0,
-                    lost=peer in before,
+                    lost=peer in previously_live,
                     outcome="still listed",
                 )
                 self._open[node][peer] = stale
@@ -95,22 +101,25 @@ class _Comparison:
     def result(self, members: tuple[str, ...], poll_s: float) -> PeerComparison:
         """Summarize the mismatch periods, ignoring short ones that a stale peer list can explain."""
         shortest_s = max(RESOLUTION_S, 2 * poll_s)
-        long = [one for one in self._intervals if one["duration_s"] > shortest_s]
+        long_intervals = [interval for interval in self._intervals if interval["duration_s"] > shortest_s]
         losses: defaultdict[str, list[StalePeer]] = defaultdict(list)
-        for one in self._intervals:
-            if one["lost"] and (one["outcome"] == "dropped" or one["duration_s"] > shortest_s):
-                losses[one["node"]].append(one)
+        for interval in self._intervals:
+            if interval["lost"] and (interval["outcome"] == "dropped" or interval["duration_s"] > shortest_s):
+                losses[interval["node"]].append(interval)
         return {
             "compared": len(self._compared_at),
             "not_compared": [node for node in members if node not in self._compared_at],
             "resolution_s": max(poll_s, self._longest_step_s),
-            "without_traffic_count": len(long),
-            "without_traffic": sorted(long, key=lambda one: -one["duration_s"])[:MAX_LISTED],
+            "without_traffic_count": len(long_intervals),
+            "without_traffic": sorted(long_intervals, key=lambda interval: -interval["duration_s"])[
+                :MAX_LISTED
+            ],
             "detection": {node: _detection(losses[node]) for node in members if node in losses},
         }
 
 
 def _is_cut(now: Snapshot, a: str, b: str) -> bool:
+    """Return whether the observed reachability between two nodes is cut in either direction."""
     if now.reach is None or not now.reach[1]:
         return False
     i, j = (next((k for k, block in enumerate(now.reach[0]) if node in block), -1) for node in (a, b))
@@ -118,13 +127,14 @@ def _is_cut(now: Snapshot, a: str, b: str) -> bool:
 
 
 def _detection(losses: list[StalePeer]) -> LossDetection:
-    noticed = [one["duration_s"] for one in losses if one["outcome"] == "dropped"]
+    """Summarize how many lost peers a node dropped from its list, and how quickly."""
+    noticed = [loss["duration_s"] for loss in losses if loss["outcome"] == "dropped"]
     return {
         "lost": len(losses),
         "noticed": len(noticed),
         "median_s": median(noticed) if noticed else None,
         "max_s": max(noticed, default=None),
         "unnoticed_s": max(
-            (one["duration_s"] for one in losses if one["outcome"] != "dropped"), default=None
+            (loss["duration_s"] for loss in losses if loss["outcome"] != "dropped"), default=None
         ),
     }

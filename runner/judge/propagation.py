@@ -40,25 +40,33 @@ def spreads(
     scenario: Scenario, index: JournalIndex, history: History, units: Mapping[str, float]
 ) -> dict[str, Spread]:
     """Return the messages that count for the pattern of each ``propagates``."""
-    used = predicates(*expressions(scenario))
-    checks = sorted((p for p in used if isinstance(p, Propagates)), key=lambda p: p.latency.seconds(units))
+    all_predicates = predicates(*expressions(scenario))
+    checks = sorted(
+        (check for check in all_predicates if isinstance(check, Propagates)),
+        key=lambda check: check.latency.seconds(units),
+    )
+    # For a pattern that is used several times, the longest latency wins.
     longest = {check.match: check for check in checks}
     return {
-        match: _spread(p.pattern, p.latency.seconds(units), index, history) for match, p in longest.items()
+        match: _spread(check.pattern, check.latency.seconds(units), index, history)
+        for match, check in longest.items()
     }
 
 
 def _spread(pattern: str, latency_s: float, index: JournalIndex, history: History) -> Spread:
+    """Collect a pattern's messages, each with its phase and the nodes that were running to receive it."""
     logs, members = history.memory.logs, history.roster.members
     lossy = {
-        n for n, losses in logs.losses.items() if any(loss.pattern in (None, pattern) for loss in losses)
+        node
+        for node, losses in logs.losses.items()
+        if any(loss.pattern in (None, pattern) for loss in losses)
     }
     nodes = [node for node in members if node in logs.read_until and node not in lossy]
     end = min([index.closed, *(logs.read_until[node] for node in nodes)])
     faults = [
-        (i.start, inf if i.end is None else i.end)
-        for one in index.occurrences.values()
-        for i in one.intervals
+        (interval.start, inf if interval.end is None else interval.end)
+        for occurrence in index.occurrences.values()
+        for interval in occurrence.intervals
     ]
     messages = []
     for message in logs.arrivals[pattern].between(index.start, end - latency_s):
@@ -67,38 +75,49 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
             node
             for node in nodes
             if not any(
-                a <= t + latency_s and (b is None or b > t) for a, b in history.memory.down.get(node, ())
+                start <= t + latency_s and (stop is None or stop > t)
+                for start, stop in history.memory.down.get(node, ())
             )
         ]
-        ends = [b for a, b in faults if a <= t]
+        fault_ends = [stop for start, stop in faults if start <= t]
         if running:
             messages.append(
-                (message, "before" if not ends else "during" if max(ends) > t else "after", running)
+                (
+                    message,
+                    "before" if not fault_ends else "during" if max(fault_ends) > t else "after",
+                    running,
+                )
             )
     return Spread(messages, end, sorted(set(members) - set(nodes)))
 
 
 def _stats(spread: Spread) -> Propagation:
+    """Compute a pattern's figures for each phase, and their resolution."""
     phases: dict[str, list[list[float]]] = {"before": [], "during": [], "after": []}
     for message, phase, receivers in spread.messages:
         phases[phase].append(_delays(message, receivers))
-    sightings = [one for message, _, _ in spread.messages for one in message.sightings.values()]
+    sightings = [sighting for message, _, _ in spread.messages for sighting in message.sightings.values()]
     stats: Propagation = {
         "phases": {phase: _phase(delays) for phase, delays in phases.items() if delays},
-        "resolution_s": max(MIN_RESOLUTION_S, median_high([one.error_s for one in sightings] or [0.0])),
+        "resolution_s": max(
+            MIN_RESOLUTION_S, median_high([sighting.error_s for sighting in sightings] or [0.0])
+        ),
         "incomplete_logs": spread.incomplete_logs,
     }
-    if stamped := sum(one.stamp is not None for one in sightings):
+    if stamped := sum(sighting.stamp is not None for sighting in sightings):
         stats["timestamped"] = stamped / len(sightings)
     return stats
 
 
 def _delays(message: Message, nodes: Sequence[str]) -> list[float]:
+    """Return the sorted delays with which the nodes received a message; infinite for those that never did."""
     _, start = message.first_sighting()
-    return sorted(message.sightings[n].t - start if n in message.sightings else inf for n in nodes)
+    return sorted(message.sightings[node].t - start if node in message.sightings else inf for node in nodes)
 
 
 def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
+    """Summarize one phase, given the sorted delivery delays of each of its messages."""
+
     def reach_s(percent: int) -> float | None:
         middle = median_high(delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
         return None if middle == inf else middle

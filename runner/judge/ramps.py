@@ -25,6 +25,7 @@ def _stops_nodes(occurrence: Occurrence) -> bool:
 
 
 def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
+    """Return whether a condition might only be met once all parts of the fault are active."""
     if isinstance(expression, Named):
         return expression.predicate.describes_fault
     if (

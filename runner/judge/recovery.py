@@ -41,10 +41,12 @@ def stage_windows(window: Window) -> dict[str, Window]:
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
         stages[stage] = Window(expectation, frame, timing_only=True)
-        same = (
-            one for one in window.members if isinstance(one.that, Named) and one.that.predicate == predicate
+        same_tracks = (
+            track
+            for track in window.members
+            if isinstance(track.that, Named) and track.that.predicate == predicate
         )
-        stages[stage].joint.source = next(same, None)
+        stages[stage].joint.source = next(same_tracks, None)
     return stages
 
 
@@ -56,7 +58,7 @@ def since_planned_s(start: float | None, frame: Frame, index: JournalIndex) -> f
     occurrences = (
         index.occurrences.values() if frame.occurrence == "faults" else [index.occurrences[frame.occurrence]]
     )
-    ends = [t.end for t in occurrences if t.end is not None]
+    ends = [occurrence.end for occurrence in occurrences if occurrence.end is not None]
     return None if start is None or not ends else start - max(ends)
 
 
@@ -67,8 +69,8 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
     """
     if proof is None or "cut" not in proof.occurrence.claims or not proof.intervals:
         return None
-    healed = [m.healed_at for claim, m in proof.intervals[-1].measured if claim == "cut"]
-    return max(0.0, healed[-1] - opens) if healed and healed[-1] is not None else None
+    heal_times = [result.healed_at for claim, result in proof.intervals[-1].measured if claim == "cut"]
+    return max(0.0, heal_times[-1] - opens) if heal_times and heal_times[-1] is not None else None
 
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
@@ -84,38 +86,44 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     """Break a window's result down by node."""
     nodes = sorted(window.nodes.items())
     if window.phase == "after":
-        return {node: _recovery(window, node, marks, result) for node, marks in nodes}
-    return {node: _invariant(marks, result) for node, marks in nodes}
+        return {node: _recovery_verdict(window, node, results, result) for node, results in nodes}
+    return {node: _invariant_verdict(results, result) for node, results in nodes}
 
 
-def _invariant(marks: NodeResults, result: Resolution) -> NodeVerdict:
-    if Answer.VIOLATED in marks.first:
-        return NodeVerdict("violated", marks.first[Answer.VIOLATED])
-    if Answer.UNKNOWN in marks.first and (result.answer is Answer.UNKNOWN or Answer.HELD not in marks.last):
-        return NodeVerdict("unknown", marks.last[Answer.UNKNOWN])
-    return NodeVerdict("held", marks.last[Answer.HELD])
+def _invariant_verdict(node_results: NodeResults, result: Resolution) -> NodeVerdict:
+    """Return a node's verdict in a window other than ``after``. A single violation decides it."""
+    if Answer.VIOLATED in node_results.first:
+        return NodeVerdict("violated", node_results.first[Answer.VIOLATED])
+    if Answer.UNKNOWN in node_results.first and (
+        result.answer is Answer.UNKNOWN or Answer.HELD not in node_results.last
+    ):
+        return NodeVerdict("unknown", node_results.last[Answer.UNKNOWN])
+    return NodeVerdict("held", node_results.last[Answer.HELD])
 
 
-def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution) -> NodeVerdict:
+def _recovery_verdict(
+    window: Window, node: str, node_results: NodeResults, result: Resolution
+) -> NodeVerdict:
     """Find when a node recovered, by the same definition as for the whole expectation."""
     frame, hold = window.frame, window.frame.new_hold()
-    periods = _known_periods(marks, frame.sample_s)
-    for before, (start, end, answer) in zip([None, *periods], periods, strict=False):
-        if before and before[2] is answer and not (result.start and window.expectation.missing):
+    periods = _known_periods(node_results, frame.sample_s)
+    for previous, (start, end, answer) in zip([None, *periods], periods, strict=False):
+        # Two adjacent periods with the same result have a long gap between them, which may break the hold.
+        if previous and previous[2] is answer and not (result.start and window.expectation.missing):
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
         hold.feed(end, _RESULTS[answer])
-    is_refuted = marks.answer is Answer.VIOLATED and any(
+    is_refuted = node_results.answer is Answer.VIOLATED and any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.members
     )
     if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):
-        return NodeVerdict("held", marks.last[Answer.HELD], hold.start - frame.opens)
-    has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in marks.last)
+        return NodeVerdict("held", node_results.last[Answer.HELD], hold.start - frame.opens)
+    has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
         at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
-        return NodeVerdict("violated", at_deadline or marks.last[Answer.VIOLATED])
-    return NodeVerdict("unknown", marks.last.get(Answer.UNKNOWN, marks.reason))
+        return NodeVerdict("violated", at_deadline or node_results.last[Answer.VIOLATED])
+    return NodeVerdict("unknown", node_results.last.get(Answer.UNKNOWN, node_results.reason))
 
 
 def _node_result(finding: Finding, node: str) -> Answer:
@@ -125,10 +133,10 @@ def _node_result(finding: Finding, node: str) -> Answer:
     return finding.nodes[node][0] if node in finding.nodes else Answer.UNKNOWN
 
 
-def _known_periods(marks: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
+def _known_periods(node_results: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
     """Return the periods with a known result, joined across gaps that are shorter than the resolution."""
     periods: list[tuple[float, float, Answer]] = []
-    for start, end, answer in marks.periods():
+    for start, end, answer in node_results.periods():
         if periods and periods[-1][2] is answer and not exceeds_resolution(start - periods[-1][1], sample_s):
             periods[-1] = periods[-1][0], end, answer
         elif answer is not Answer.UNKNOWN:
@@ -142,26 +150,30 @@ def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Pro
     for expectation in expectations:
         if expectation.phase != "after":
             continue
-        faulted = _hit(expectation.of, proofs)
+        faulted = _faulted_nodes(expectation.of, proofs)
         for node, verdict in expectation.nodes.items():
             by_node = times["faulted" if node in faulted else "bystanders"]
             by_node[node] = max(
                 by_node.get(node, 0.0), inf if verdict.recovery_s is None else verdict.recovery_s
             )
-    return {kind: _spread(by_node) for kind, by_node in times.items()}
+    return {kind: _median_and_max(by_node) for kind, by_node in times.items()}
 
 
-def _hit(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
+def _faulted_nodes(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
+    """Return the targets of an occurrence, or those of all faults if no occurrence has that name."""
     if occurrence in proofs:
         return frozenset(proofs[occurrence].occurrence.targets)
-    return frozenset(n for p in proofs.values() for n in p.occurrence.targets)
+    return frozenset(node for proof in proofs.values() for node in proof.occurrence.targets)
 
 
-def _spread(times: Mapping[str, float]) -> dict[str, Any] | None:
+def _median_and_max(times: Mapping[str, float]) -> dict[str, Any] | None:
     """Return the median and maximum; a figure that depends on a node without a recovery is None."""
     if not times:
         return None
     figures = {"median_s": statistics.median(times.values()), "max_s": max(times.values())}
-    spread = {**{key: None if value == inf else value for key, value in figures.items()}, "nodes": len(times)}
-    never = [node for node, seconds in times.items() if seconds == inf]
-    return {**spread, "not_recovered": never} if never else spread
+    statistics_s = {
+        **{key: None if value == inf else value for key, value in figures.items()},
+        "nodes": len(times),
+    }
+    not_recovered = [node for node, seconds in times.items() if seconds == inf]
+    return {**statistics_s, "not_recovered": not_recovered} if not_recovered else statistics_s

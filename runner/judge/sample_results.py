@@ -83,27 +83,31 @@ def without_excused_gaps(
     Gaps shorter than the time resolution are always dropped; longer ones if the expectation's ``missing``
     allowance covers them.
     """
-    kept: list[SampleResult] = []
+    counted: list[SampleResult] = []
     gaps_s = 0.0
     for opens, closes in spans:
         previous = opens
         gap: list[SampleResult] = []
-        for mark in [*(m for m in marks if opens - EPSILON <= m.t <= closes + EPSILON), None]:
-            if mark and mark.is_gap:
-                gap.append(mark)
+        for sample in [
+            *(candidate for candidate in marks if opens - EPSILON <= candidate.t <= closes + EPSILON),
+            None,
+        ]:
+            if sample and sample.is_gap:
+                gap.append(sample)
                 continue
-            t = mark.t if mark else closes
+            t = sample.t if sample else closes
             if exceeds_resolution(t - previous, sample_s):
                 gaps_s += t - previous - sample_s
-                kept += gap or [_unsampled(previous, t)]
-            kept += [mark] if mark else []
+                counted += gap or [_unsampled(previous, t)]
+            counted += [sample] if sample else []
             previous, gap = t, []
     if gaps_s <= missing * sum(closes - opens for opens, closes in spans) + EPSILON:
-        return [mark for mark in kept if not mark.is_gap]
-    return kept
+        return [sample for sample in counted if not sample.is_gap]
+    return counted
 
 
 def _unsampled(start: float, end: float) -> SampleResult:
+    """Return a gap for a period without any sample."""
     return SampleResult(
         start, Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
     )
@@ -118,5 +122,5 @@ def nothing_examined(marks: Sequence[SampleResult]) -> Resolution:
 
 def samples(marks: Sequence[SampleResult]) -> Coverage:
     """Count the samples that had a result, out of those at which a result was due."""
-    known = sum(mark.answer is not Answer.UNKNOWN for mark in marks)
-    return Coverage("samples", known, known + sum(mark.is_gap for mark in marks))
+    decided = sum(sample.answer is not Answer.UNKNOWN for sample in marks)
+    return Coverage("samples", decided, decided + sum(sample.is_gap for sample in marks))

@@ -125,11 +125,12 @@ class Window:
         self.hold = frame.new_hold()
         self.late_hold = replace(self.hold, limit=inf)
         """The recovery without a deadline. It is followed beyond the window if the deadline was missed."""
-        listed = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
-        self._member_holds = [(track, frame.new_hold()) for track in listed]
+        list_members = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
+        self._member_holds = [(track, frame.new_hold()) for track in list_members]
         """A member of a list is followed for as long as it would be by itself."""
 
     def _track(self, expression: That) -> Track:
+        """Create the track of one condition. Forbidden events may count from before the window's samples."""
         since = self.frame.claimed[0] if self.frame.claimed and counts_events(expression) else None
         return Track(
             expression, self.phase in ("during", "always") and is_cumulative(expression), since=since
@@ -163,10 +164,12 @@ class Window:
         return extended or self._awaits_late_recovery(t) or not (self.finished or self.is_over(t))
 
     def _is_at_edge(self, t: float) -> bool:
+        """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
         claimed = self.frame.claimed if self._at_edges else None
         return claimed is not None and claimed[0] <= t <= claimed[1] and not self.frame.covers(t)
 
     def _awaits_late_recovery(self, t: float) -> bool:
+        """Return whether the condition is unmet, and is followed further to time a late recovery."""
         is_missed = self.phase == "after" and not self._timing_only and self.hold.start is None
         return is_missed and not self.late_hold.complete and t < min(self.frame.disturbed, self.frame.run_end)
 
@@ -185,16 +188,13 @@ class Window:
         elif self._awaits_late_recovery(t):
             _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
         for track, hold in self._member_holds:
-            if (
-                finding := track.last
-                if is_open
-                else track.evaluate(view)
-                if self._outlasts(hold, t)
-                else None
-            ):
+            if not (is_open or self._outlasts(hold, t)):
+                continue
+            if finding := (track.last if is_open else track.evaluate(view)):
                 _feed_known(hold, t, finding)
 
     def _feed_tracks(self, view: View) -> None:
+        """Evaluate the conditions on a sample inside the window; update the holds and node results."""
         t = view.now.t
         if not view.now.is_blind:
             self.last_snapshot = view.now
@@ -207,8 +207,8 @@ class Window:
         if not self._sampled:
             return
         parts = applicable([track.evaluate(view) for track in self._sampled])
-        recovery = self.phase == "after" and not self._timing_only
-        if recovery:
+        is_recovery = self.phase == "after" and not self._timing_only
+        if is_recovery:
             # While a 'where' is undecided, it is not known which nodes the result is about.
             undecided = () if any(track.has_where for track in self._sampled) else view.running()
             parts = [_per_node(part, view, undecided) for part in parts]
@@ -218,14 +218,15 @@ class Window:
         if self.phase == "after":
             _feed_known(self.hold, t, finding)
             _feed_known(self.late_hold, t, finding)
-        if recovery and self.frame.others.overlap:
+        if is_recovery and self.frame.others.overlap:
             self._follow_failing_nodes(view, finding)
-        if recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
+        if is_recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
             failing = (item for item in self.nodes.items() if item[1].answer is Answer.VIOLATED)
             self.failing_at_deadline = {node: results.reason for node, results in failing}
         self._record_nodes(t, finding)
 
     def _follow_failing_nodes(self, view: View, finding: Finding) -> None:
+        """Track the nodes that fail the condition, and note when another fault stops one of them."""
         for node, (answer, _) in finding.nodes.items():
             if answer is Answer.HELD:
                 self._failing.discard(node)
@@ -242,7 +243,7 @@ class Window:
         if self.finished:
             tracks, self._at_edges = self._at_edges, []
         else:
-            tracks = [one for one in self.members if one.cumulative and one.since is None]
+            tracks = [track for track in self.members if track.cumulative and track.since is None]
             self._finish_sampled(closing)
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
@@ -251,6 +252,7 @@ class Window:
                 self._record_nodes(view.now.t, track.evaluate(closing))
 
     def _finish_sampled(self, view: View) -> None:
+        """Close the sampled conditions: count last events, and decide or withdraw provisional results."""
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._note_unseen_nodes(view)
@@ -291,15 +293,16 @@ class Window:
                 self.stopped_unrecovered.setdefault(node, -inf)
 
     def _record_nodes(self, t: float, finding: Finding) -> None:
+        """Add each node's result in a finding to its record, unless the window only times a stage."""
         for node, (answer, reason) in () if self._timing_only else finding.nodes.items():
-            marks = self.nodes.get(node)
-            if marks is None:
-                marks = self.nodes[node] = NodeResults()
-            marks.feed(t, answer, reason, finding.measured_from)
+            results = self.nodes.get(node)
+            if results is None:
+                results = self.nodes[node] = NodeResults()
+            results.feed(t, answer, reason, finding.measured_from)
 
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes with only unknown results. A cumulative member cannot vouch for sampled ones."""
-        unchecked = (node for node, track in self.nodes.items() if track.first.keys() == {Answer.UNKNOWN})
+        unchecked = (node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN})
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
     def incomplete(self) -> Resolution:

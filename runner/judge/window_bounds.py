@@ -64,6 +64,7 @@ def _frames(
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> Iterator[Frame]:
+    """Yield an expectation's windows by its phase, without the fields that all windows share."""
     if expectation.phase == "before":
         yield _before(expectation, index, units)
     elif expectation.phase == "always":
@@ -71,9 +72,13 @@ def _frames(
     elif expectation.of == "faults":
         yield _after(expectation, index, [*proofs.values()], "faults", units)
     else:
-        occurrences = [o for o in index.occurrences.values() if expectation.of in (o.step, o.name)]
+        occurrences = [
+            occurrence
+            for occurrence in index.occurrences.values()
+            if expectation.of in (occurrence.step, occurrence.name)
+        ]
         if not occurrences:
-            yield _none(
+            yield _no_window(
                 expectation.of, f"'{expectation.of}' was never started", "check the step's 'at' or 'when'"
             )
         for occurrence in occurrences:
@@ -103,20 +108,24 @@ def _check_frames(
     ``within`` counts from the last start or end of a fault, so that a late call extends no deadline.
     """
     called_at = index.checks[expectation.name]
-    earlier = {t.name for t in index.occurrences.values() if t.end is not None and t.end <= called_at}
+    ended_faults = {
+        occurrence.name
+        for occurrence in index.occurrences.values()
+        if occurrence.end is not None and occurrence.end <= called_at
+    }
     within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
 
     def deadline(fault_name: str, begun: float, opens: float, origin: str) -> Frame:
         watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
         spans = ((opens, watched.spans[0][1]),)
-        others = other_faults(index.occurrences.values(), earlier, opens, expectation.despite)
+        others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
         return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
     if not expectation.of:
         yield deadline("", called_at, called_at, CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
-    heals = (ended(index, proofs[name]) for name in earlier if name in proofs)
+    heals = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
     since = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if frame.why_unknown:
@@ -142,6 +151,7 @@ def _deadline(
     opens: float,
     units: Mapping[str, float],
 ) -> Frame:
+    """Return a recovery window that opens at ``opens`` and has the expectation's deadline and hold."""
     times = window_times(expectation, units, begun, opens)
     assert times.closes is not None
     # One sample after the close shows whether the hold lasted to its end.
@@ -151,7 +161,11 @@ def _deadline(
 
 def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     """Return the part of a ``during`` window between two times."""
-    spans = tuple((max(a, opens), min(b, closes)) for a, b in frame.spans if a < closes and b > opens)
+    spans = tuple(
+        (max(span_start, opens), min(span_end, closes))
+        for span_start, span_end in frame.spans
+        if span_start < closes and span_end > opens
+    )
     if not spans:
         return replace(_ended_too_soon(frame.occurrence), closes=closes)
     start = spans[0][0]
@@ -161,25 +175,28 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
 
 
 def _ended_too_soon(occurrence: str) -> Frame:
-    return _none(
+    return _no_window(
         occurrence,
         f"'{occurrence}' was over before its window opened",
         "lengthen the fault, or shorten 'within'",
     )
 
 
-def _none(occurrence: str, why: str, remedy: str = "repeat the run and let it finish") -> Frame:
-    return Frame(occurrence, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
+def _no_window(occurrence: str, reason: str, remedy: str = "repeat the run and let it finish") -> Frame:
+    """Return an empty window, whose result is unknown for the given reason."""
+    return Frame(occurrence, 0.0, 0.0, 0.0, 0.0, 0.0, (), reason, remedy)
 
 
 def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
+    """Return the empty window of a run that never reached its steady state."""
     reason, remedy = NOT_STEADY
-    return _none(
+    return _no_window(
         fault_name, reason, "correct the error; see logs/" if index.end_reason == "error" else remedy
     )
 
 
 def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, float]) -> Frame:
+    """Return the window that ends at the steady state, and covers the hold before it."""
     if index.begun is None:
         return _not_steady("faults", index)
     hold_s = float(index.learnt.get("hold_s") or HOLD_S)
@@ -192,6 +209,7 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
 
 
 def _always(index: JournalIndex) -> Frame:
+    """Return the window from the steady state to the end of observation."""
     if index.begun is None:
         return _not_steady("", index)
     closed = index.closed
@@ -204,22 +222,34 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
         return None
     if index.closed < proof.occurrence.end and proof.ended_by != "plan":
         return None
-    if "activity" in proof.occurrence.claims and all(i.healed is None for i in proof.intervals):
+    if "activity" in proof.occurrence.claims and all(interval.healed is None for interval in proof.intervals):
         return None  # The activity's end was not reported.
     change = index.line.near(proof.occurrence.end)
-    at = change.done if change else proof.occurrence.end
-    finished = [i for i in proof.intervals if i.end is not None and i.end <= proof.occurrence.end]
-    last = max((i.end for i in finished if i.end is not None), default=proof.occurrence.end)
+    removed_at = change.done if change else proof.occurrence.end
+    finished = [
+        interval
+        for interval in proof.intervals
+        if interval.end is not None and interval.end <= proof.occurrence.end
+    ]
+    last_end = max(
+        (interval.end for interval in finished if interval.end is not None), default=proof.occurrence.end
+    )
     claims = proof.occurrence.claims & {"activity", "down", "paused", "restarted", "started", "version"}
     healed_times = [
-        m.healed_at for i in finished if i.end == last for claim, m in i.measured if claim in claims
+        result.healed_at
+        for interval in finished
+        if interval.end == last_end
+        for claim, result in interval.measured
+        if claim in claims
     ]
-    hit = proof.occurrence.targets
-    if hit and not any(index.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
+    targets = proof.occurrence.targets
+    if targets and not any(index.line.status(last_end + TOLERANCE_S, node) == "running" for node in targets):
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
-    stays = [i.effective for i in proof.intervals if i not in finished and "version" in claims]
-    return max([at, *(t for t in (*healed_times, *stays) if t is not None)])
+    applied_times = [
+        interval.effective for interval in proof.intervals if interval not in finished and "version" in claims
+    ]
+    return max([removed_at, *(t for t in (*healed_times, *applied_times) if t is not None)])
 
 
 def _after(
@@ -229,16 +259,21 @@ def _after(
     fault_name: str,
     units: Mapping[str, float],
 ) -> Frame:
-    temporary = [p for p in proofs if not p.occurrence.permanent]
+    """Return the recovery window that opens when the last of these temporary faults has ended."""
+    temporary = [proof for proof in proofs if not proof.occurrence.permanent]
     if not temporary:
-        return _none(fault_name, "there was no fault that ended", "give the fault a duration with 'for'")
-    ends = [ended(index, p) for p in temporary]
+        return _no_window(fault_name, "there was no fault that ended", "give the fault a duration with 'for'")
+    ends = [ended(index, proof) for proof in temporary]
     if None in ends:
-        unfinished = next(p.occurrence.name for p, e in zip(temporary, ends, strict=True) if e is None)
-        return _none(fault_name, f"the run was over before '{unfinished}' had ended")
-    begun = min(p.occurrence.start for p in temporary)
-    frame = _deadline(expectation, index, fault_name, begun, max(e for e in ends if e is not None), units)
-    own_faults = {p.occurrence.name for p in temporary}
+        unfinished = next(
+            proof.occurrence.name for proof, end in zip(temporary, ends, strict=True) if end is None
+        )
+        return _no_window(fault_name, f"the run was over before '{unfinished}' had ended")
+    begun = min(proof.occurrence.start for proof in temporary)
+    frame = _deadline(
+        expectation, index, fault_name, begun, max(end for end in ends if end is not None), units
+    )
+    own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
 
@@ -246,7 +281,9 @@ def _after(
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
     """Return when the last fault was removed. Its nodes run again only when the window opens."""
     last = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
-    has_duration = all(i.end is not None and i.end > i.start for i in last.intervals)
+    has_duration = all(
+        interval.end is not None and interval.end > interval.start for interval in last.intervals
+    )
     change = index.line.near(last.end) if last.end is not None and has_duration else None
     return min(opens, change.done) if change else opens
 
@@ -254,9 +291,13 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
 def _during(
     expectation: Expectation, index: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
+    """Return the window in which a fault is active, with one span for each flap.
+
+    For a staggered fault, it covers either the whole fault or only the time in which all parts are active.
+    """
     occurrence = proof.occurrence
     if not proof.intervals:
-        return _none(occurrence.name, f"the run was over before '{occurrence.name}' began")
+        return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active = _active_periods(index, proof)
     span = min(start for start, _ in active), max(end for _, end in active)
     common = max(start for start, _ in active), min(end for _, end in active)
@@ -270,22 +311,22 @@ def _during(
         caveats = ramp_caveats(occurrence, span, common) if skips_ramps else ()
     spans, onsets = [], []
     for start, end in active:
-        a, b = window_times(expectation, units, start, end).opens, end
-        if b - a > 3 * EDGE_S:
-            a, b = a + EDGE_S, b - EDGE_S
-        if b > a:
-            spans.append((a, b))
+        span_start, span_end = window_times(expectation, units, start, end).opens, end
+        if span_end - span_start > 3 * EDGE_S:
+            span_start, span_end = span_start + EDGE_S, span_end - EDGE_S
+        if span_end > span_start:
+            spans.append((span_start, span_end))
             onsets.append(start)
     if not spans:
         return _ended_too_soon(occurrence.name)
     opens, closes = spans[0][0], spans[-1][1]
-    first = window_times(expectation, units, onsets[0], None).opens
-    if first == onsets[0]:  # Without a grace period, events count from the command.
-        first = min(span[0], *(i.commanded or i.start for i in proof.intervals))
+    events_from = window_times(expectation, units, onsets[0], None).opens
+    if events_from == onsets[0]:  # Without a grace period, events count from the command.
+        events_from = min(span[0], *(interval.commanded or interval.start for interval in proof.intervals))
     frame = Frame(
         occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
     )
-    return replace(frame, claimed=(first, max(closes, span[1] - EVENT_DATING_S)), caveats=caveats)
+    return replace(frame, claimed=(events_from, max(closes, span[1] - EVENT_DATING_S)), caveats=caveats)
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
@@ -298,14 +339,17 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         return change.at if change else end
 
     occurrence = proof.occurrence
-    has_instants = any(i.start == i.end for i in proof.intervals) and bool(
+    has_instants = any(interval.start == interval.end for interval in proof.intervals) and bool(
         occurrence.claims - instantaneous_claims()
     )
     if occurrence.end is not None and (occurrence.stays or has_instants):
         # With churn, or effects that outlast the step, use the step's own duration.
         change = index.line.near(occurrence.start)
         return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
-    return [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
+    return [
+        (interval.effective or interval.commanded or interval.start, heals_at(interval.end))
+        for interval in proof.intervals
+    ]
 
 
 def overlaps(index: JournalIndex, occurrence: Occurrence, frame: Frame) -> bool:

@@ -34,8 +34,8 @@ def resolve(window: Window) -> Resolution:
         )
         resolution = resolution._replace(reason="; ".join(reasons) or resolution.reason)
     sampled = [samples(window.joint.marks)] if window.joint.marks else []
-    noted = results if window.phase == "after" else members
-    caveats = [*(text for part in noted for text in part.caveats), *(frame.caveats if sampled else ())]
+    with_caveats = results if window.phase == "after" else members
+    caveats = [*(text for part in with_caveats for text in part.caveats), *(frame.caveats if sampled else ())]
     unchecked = window.unchecked_nodes()
     if unchecked and resolution.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
@@ -72,7 +72,7 @@ def _still_starting(window: Window) -> list[str]:
 
 def _starts_with_gap(window: Window) -> bool:
     """Return whether the first result needed a node that was unknown, which a ``share`` may not."""
-    return any(mark.is_gap for track in window.tracks() for mark in track.marks[:1])
+    return any(sample.is_gap for track in window.tracks() for sample in track.marks[:1])
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:

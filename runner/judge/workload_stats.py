@@ -29,16 +29,19 @@ def workload_stats(index: JournalIndex) -> dict[str, WorkloadVerdict]:
 
 
 def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
+    """Summarize one workload: its request counts, outages, latencies, and lost or duplicated writes."""
     streams = [*load.streams.values()]
-    total = tally((s, s.first, s.due(s.sent)) for s in streams)
+    total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
     reasons: dict[str, int] = {}
     for stream in streams:
-        for reason, n in stream.failure_reasons.items():
-            reasons[reason] = reasons.get(reason, 0) + n
+        for reason, failures in stream.failure_reasons.items():
+            reasons[reason] = reasons.get(reason, 0) + failures
     outage = _outage(load, streams, index.start)
     joins = index.line.joins()
-    per_node = [(_outage(load, [s], index.start, joins.get(s.node)), s.node) for s in streams]
-    outages = [(o, node) for o, node in per_node if o is not None]
+    per_node = [
+        (_outage(load, [stream], index.start, joins.get(stream.node)), stream.node) for stream in streams
+    ]
+    outages = [(node_outage, node) for node_outage, node in per_node if node_outage is not None]
     worst, node = max(outages, key=lambda item: item[0].to_s - item[0].from_s, default=(None, ""))
     if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
         worst = None
@@ -47,19 +50,23 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     phases = _tally_phases(load, index)
     return WorkloadVerdict(
         load.about,
-        sum(s.sent for s in streams),
+        sum(stream.sent for stream in streams),
         total.acknowledged,
         total.refused,
         total.unknown + total.missed,
         dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
         outage,
         worst and replace(worst, node=node),
-        {phase: _latency(seen) for phase, seen in phases.items() if seen.acknowledged},
+        {phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
         count(losses.lost) if losses.lost or (is_certain and not losses.coming) else None,
         count(duplicated) if duplicated or (is_certain and load.counts) else None,
         tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
         load.late_s(load.streams, -inf, inf),
-        tuple(p for p, seen in phases.items() if not seen.acknowledged and (seen.refused or seen.unknown)),
+        tuple(
+            phase
+            for phase, requests in phases.items()
+            if not requests.acknowledged and (requests.refused or requests.unknown)
+        ),
     )
 
 
@@ -80,14 +87,17 @@ def _outage(
     ``joined`` is the time at which a step started the streams' node.
     """
     slots = int((load.stopped - load.at) / SLOT_S) + 1
+    # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream.served[:slots], "little")
     warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
     if joined is not None:
         warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))
-    silent = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
-    start, end = max((outage.span() for outage in silent), key=lambda span: span[1] - span[0], default=(0, 0))
+    outages = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
+    start, end = max(
+        (outage.span() for outage in outages), key=lambda span: span[1] - span[0], default=(0, 0)
+    )
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
     return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)
@@ -97,19 +107,26 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
     """Count the requests before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
     faults = [
-        *_merge_spans((t.start, index.closed if t.end is None else t.end) for t in index.occurrences.values())
+        *_merge_spans(
+            (occurrence.start, index.closed if occurrence.end is None else occurrence.end)
+            for occurrence in index.occurrences.values()
+        )
     ]
-    edges = [load.ready or load.at, *(t for span in faults for t in span), end]
+    edges = [load.ready or load.at, *(edge for span in faults for edge in span), end]
     fault_free = [*zip(edges[::2], edges[1::2], strict=True)]
     phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}
     return {
-        phase: tally((s, max(a, load.at), min(b, end)) for s in load.streams.values() for a, b in spans)
+        phase: tally(
+            (stream, max(span_start, load.at), min(span_end, end))
+            for stream in load.streams.values()
+            for span_start, span_end in spans
+        )
         for phase, spans in phases.items()
     }
 
 
-def _latency(seen: Tally) -> Latency:
-    return Latency(*(seen.quantile_ms(share) or 0.0 for share in (0.5, 0.95, 0.99)))
+def _latency(requests: Tally) -> Latency:
+    return Latency(*(requests.quantile_ms(quantile) or 0.0 for quantile in (0.5, 0.95, 0.99)))
 
 
 def _merge_spans(spans: Iterable[Span]) -> Iterator[Span]:

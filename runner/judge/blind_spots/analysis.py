@@ -72,7 +72,9 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
         elif event["event"] == "sample":
             size += nodes
         elif event["event"] == "load":
-            size += sum(len(one.get("ms", ())) for one in event["nodes"].values()) / REQUESTS_PER_UNIT
+            size += (
+                sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values()) / REQUESTS_PER_UNIT
+            )
         elif event["event"] in ("found", "read"):
             size += len(event.get("of") or event.get("there") or ()) / 2
         if max(size, nodes * MIN_REPLAYS) > limit:
@@ -98,7 +100,11 @@ class Analysis:
     def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
         self._index, _ = index_of(events)
         # Sampling goes on during the final read-back, when a defect would be too late for any window.
-        events = [e for e in events if e["event"] != "sample" or e["t"] <= self._index.observed_until]
+        events = [
+            event
+            for event in events
+            if event["event"] != "sample" or event["t"] <= self._index.observed_until
+        ]
         self._periods = periods_of(self._index)
         self._classes = node_classes(scenario, self._index)
         if REPLAYS_PER_CLASS * len(self._classes) > budget:
@@ -106,7 +112,7 @@ class Analysis:
         self._lasting = lasting_nodes(self._index)
         self._stall_s = stall_time_s(scenario, self._index, events)
         self._replays = Replays(scenario, events, budget)
-        self._points = {
+        self._block_facts = {
             fact
             for event in events
             if event["event"] == "sample"
@@ -123,10 +129,12 @@ class Analysis:
             return [CaughtDefect(defect, ALWAYS)]
         missed = [attempt for attempt in failed if attempt.outcome.result == "missed"]
         if missed:
-            spot = BlindSpot(defect, ALWAYS, self._remedy(defect, max(missed, key=lambda t: t.onset.at)))
+            spot = BlindSpot(
+                defect, ALWAYS, self._remedy(defect, max(missed, key=lambda attempt: attempt.onset.at))
+            )
         else:
             remedy = remedies.for_unobserved(
-                defect, self._index, has_chain=not attempts and bool(self._points)
+                defect, self._index, has_chain=not attempts and bool(self._block_facts)
             )
             spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
         by_period = {
@@ -152,20 +160,27 @@ class Analysis:
         return tuple(node.name for node in self._index.nodes if node.name in blind)
 
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
+        """Plant a defect at one node of each class, and yield the outcome for each onset."""
         is_momentary = defect in MOMENTARY
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):
-            search = Search(self._replays, defect, "finalized" in self._points, load)
+            search = Search(self._replays, defect, "finalized" in self._block_facts, load)
             exempt = self._exempt(defect, load)
             affected = (
-                members for nodes in classes if (members := tuple(n for n in nodes if n not in exempt))
+                members
+                for nodes in classes
+                if (members := tuple(node for node in nodes if node not in exempt))
             )
             for nodes in islice(affected, 1 if defect == "halt" else None):
-                possible = [o for o in onsets if not is_momentary or self._runs(nodes[0], o)]
-                for onset, outcome in search.run(nodes[0], possible).items():
+                possible_onsets = [
+                    candidate
+                    for candidate in onsets
+                    if not is_momentary or self._is_running(nodes[0], candidate)
+                ]
+                for onset, outcome in search.run(nodes[0], possible_onsets).items():
                     yield Attempt(nodes, load, onset, outcome)
 
     def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
@@ -180,10 +195,11 @@ class Analysis:
             return frozenset()
         return layers.exempt("" if defect == "lost_connections" else "height")
 
-    def _runs(self, node: str, onset: Onset) -> bool:
+    def _is_running(self, node: str, onset: Onset) -> bool:
         return self._index.line.status(onset.at, node) == "running"
 
     def _remedy(self, defect: Defect, latest: Attempt) -> str:
+        """Return the remedy for a missed defect, based on its latest missed onset."""
         result = self._replays.plant(defect, latest.nodes[0], latest.onset.at, latest.load)
         planted = result if isinstance(result, Planted) else None
         return remedies.for_missed(defect, latest.onset, planted, self._replays, self._index)

@@ -52,30 +52,39 @@ class Onset:
 
 def periods_of(index: JournalIndex) -> list[Period]:
     """Return a run's periods in the order of their starts. A run without faults has one."""
-    begun, last = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
+    begun, run_end = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
     occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
-    for one in occurrences:
-        end = last if one.end is None else min(one.end, last)
-        if end > one.start:
-            periods.append(Period(f"during {one.step}", one.start, end, one.step if end == last else ""))
-        if end < last:
-            later = [other.start for other in occurrences if other is not one and other.start > end]
-            periods.append(Period(f"after {one.step}", end, min([last, *later])))
-    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, begun, last)]
+    for occurrence in occurrences:
+        end = run_end if occurrence.end is None else min(occurrence.end, run_end)
+        if end > occurrence.start:
+            periods.append(
+                Period(
+                    f"during {occurrence.step}",
+                    occurrence.start,
+                    end,
+                    occurrence.step if end == run_end else "",
+                )
+            )
+        if end < run_end:
+            later_starts = [
+                other.start for other in occurrences if other is not occurrence and other.start > end
+            ]
+            periods.append(Period(f"after {occurrence.step}", end, min([run_end, *later_starts])))
+    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, begun, run_end)]
 
 
 def onsets_of(
     index: JournalIndex, periods: list[Period], *, is_permanent: bool, stall_s: float
 ) -> list[Onset]:
     """Return the earliest and the latest onset in each period, in order of time."""
-    to_show = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
+    time_to_show_s = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
     onsets = []
     for period in periods:
         edge = min(EDGE_S, (period.end - period.start) / 2)
         first, last = period.start + edge, period.end - edge
         if is_permanent:
-            first, last = period.start, period.end - to_show
+            first, last = period.start, period.end - time_to_show_s
         onsets += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
     return sorted(onsets, key=lambda onset: onset.at)
 
@@ -99,29 +108,39 @@ def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> flo
 
 def progress_checks(scenario: Scenario) -> list[Progress]:
     """Return the ``progress`` predicates of a scenario's expectations."""
-    named = (leaf for e in scenario.expect for leaf in leaves(e.that) if isinstance(leaf, Named))
+    named = (
+        leaf
+        for expectation in scenario.expect
+        for leaf in leaves(expectation.that)
+        if isinstance(leaf, Named)
+    )
     return [leaf.predicate for leaf in named if isinstance(leaf.predicate, Progress)]
 
 
 def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
     """Group the nodes that no step, expectation or workload distinguishes. One node stands for its class."""
-    hits: dict[str, tuple[str, ...]] = {}
+    targets_by_name: dict[str, tuple[str, ...]] = {}
     faulted: dict[str, set[str]] = {}
-    for one in index.occurrences.values():
-        faulted.setdefault("" if one.kind in LEAVE_RUNNING else one.step, set()).update(one.targets)
-        hits |= targets_of(one)
-    roster = Roster(index.nodes, hits)
+    for occurrence in index.occurrences.values():
+        faulted.setdefault("" if occurrence.kind in LEAVE_RUNNING else occurrence.step, set()).update(
+            occurrence.targets
+        )
+        targets_by_name |= targets_of(occurrence)
+    roster = Roster(index.nodes, targets_by_name)
     selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
-    for one in index.occurrences.values():  # A repeated step selects other nodes in each of its occurrences.
-        if any(hits[name] != nodes for name, nodes in targets_of(one).items()):
-            selections += _selections(scenario, Roster(index.nodes, hits | targets_of(one)))
+    for (
+        occurrence
+    ) in index.occurrences.values():  # A repeated step selects other nodes in each of its occurrences.
+        if any(targets_by_name[name] != nodes for name, nodes in targets_of(occurrence).items()):
+            selections += _selections(scenario, Roster(index.nodes, targets_by_name | targets_of(occurrence)))
     layers = Layers(index.nodes, declarations(scenario.network))
     selections += map(set, (*layers.members.values(), layers.exempt("height")))
     for load in index.loads.values():
         selections += [set(load.readers), set(load.streams)]
     classes: dict[Hashable, list[str]] = {}
     for node in roster.members:
-        classes.setdefault(tuple(node in chosen for chosen in selections), []).append(node)
+        # Nodes are equivalent if they belong to exactly the same selections.
+        classes.setdefault(tuple(node in selection for selection in selections), []).append(node)
     return [tuple(nodes) for nodes in classes.values()]
 
 

@@ -62,13 +62,17 @@ def for_missed(
     check = _condition(defect, facts, has_only_workload=bool(planted and index.loads))
     if step := latest.period.open_step:
         return f"add '{{during: {step}, that: {check}}}'"
-    ends = [one.end for one in index.occurrences.values() if one.end is not None and not one.permanent]
+    ends = [
+        occurrence.end
+        for occurrence in index.occurrences.values()
+        if occurrence.end is not None and not occurrence.permanent
+    ]
     if not ends or index.header.get("undisturbed"):
         return f"add 'always: {check}'"
-    if planted and (last := _last_recovery(replays.expectations, index)):
-        extended = [replace(last, that=All((last.that, check.parsed())))]
+    if planted and (last_recovery := _last_recovery(replays.expectations, index)):
+        extended = [replace(last_recovery, that=All((last_recovery.that, check.parsed())))]
         if replays.failing(planted.events, extended) and not replays.failing(replays.events, extended):
-            return f"add '{check}' to '{last.name}'"
+            return f"add '{check}' to '{last_recovery.name}'"
     if check.predicate == "serves":  # It needs every node to fail, and a workload that notices.
         return _TO_OBSERVE[defect]
     within_s = max(MIN_WITHIN_S, ceil(index.closed - max(ends)))
@@ -98,6 +102,7 @@ def _condition(defect: Defect, facts: Collection[str], *, has_only_workload: boo
 
 
 def _first_of(facts: Collection[str], *preferred: str) -> str:
+    """Return the first preferred fact that is in ``facts``, else any of them, else the last preferred."""
     return next((fact for fact in preferred if fact in facts), min(facts, default=preferred[-1]))
 
 
@@ -106,9 +111,15 @@ def _last_recovery(expectations: Collection[Expectation], index: JournalIndex) -
 
     def deadline(expectation: Expectation) -> float:
         ends = (
-            one.end for one in index.occurrences.values() if expectation.of in ("faults", one.step, one.name)
+            occurrence.end
+            for occurrence in index.occurrences.values()
+            if expectation.of in ("faults", occurrence.step, occurrence.name)
         )
         within_s = expectation.within.seconds(index.header.get("units") or {}) if expectation.within else 0
         return max((end for end in ends if end is not None), default=-inf) + within_s
 
-    return max((e for e in expectations if e.phase == "after"), key=deadline, default=None)
+    return max(
+        (expectation for expectation in expectations if expectation.phase == "after"),
+        key=deadline,
+        default=None,
+    )

@@ -31,10 +31,14 @@ class Replays:
     def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
         """``budget`` is the number of times that a journal may be judged."""
         self.events = events
-        self.expectations = tuple(e for e in scenario.expect if e.phase != "before")
+        self.expectations = tuple(
+            expectation for expectation in scenario.expect if expectation.phase != "before"
+        )
         self._scenario, self._budget = scenario, budget
         self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
-        nodes = tuple(map(node_of, next((e.get("nodes", ()) for e in events if e["event"] == "run"), ())))
+        nodes = tuple(
+            map(node_of, next((event.get("nodes", ()) for event in events if event["event"] == "run"), ()))
+        )
         self.layers = Layers(nodes, declarations(scenario.network))
 
     def plant(
@@ -62,6 +66,12 @@ class Replays:
         if self._budget < 0:
             raise OverBudgetError
         verdict = judge(replace(self._scenario, expect=tuple(expectations)), events, stages=False)
-        by_name = {f"{e.name} ({result.of})": e for result in verdict.expectations for e in expectations}
-        by_name |= {e.name: e for e in expectations}
-        return {e.name: by_name[e.name] for e in verdict.expectations if e.verdict != "held"}
+        by_name = {
+            f"{expectation.name} ({result.of})": expectation
+            for result in verdict.expectations
+            for expectation in expectations
+        }
+        by_name |= {expectation.name: expectation for expectation in expectations}
+        return {
+            result.name: by_name[result.name] for result in verdict.expectations if result.verdict != "held"
+        }

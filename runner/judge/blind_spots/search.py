@@ -44,10 +44,13 @@ class Search:
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
         """Return the outcome of each onset. ``onsets`` are in order of time."""
         outcomes: dict[Onset, Outcome] = {}
-        rest = list(onsets)
+        remaining = list(onsets)
+        # Try the latest onset, then the earliest, dropping those at which the defect cannot occur.
         for end in (-1, 0):
-            while rest:
-                onset, latest = rest[end], outcomes.get(rest[-1])
+            while remaining:
+                onset, latest = remaining[end], outcomes.get(remaining[-1])
+                # A window that catches the latest onset here, and caught this one at any node, needs no
+                # replay.
                 if latest and latest.windows & self._reach.get(onset, frozenset()):
                     outcomes[onset] = latest
                 outcomes[onset] = outcome = outcomes.get(onset) or self._try(node, onset)
@@ -55,14 +58,16 @@ class Search:
                     return dict.fromkeys(onsets, outcome)
                 if outcome.result != "impossible":
                     break
-                rest.pop(end)
-        if rest:
-            self._reach[rest[0]] = outcomes[rest[0]].windows | self._reach.get(rest[0], frozenset())
-        self._fill(node, rest, outcomes)
+                remaining.pop(end)
+        if remaining:
+            self._reach[remaining[0]] = outcomes[remaining[0]].windows | self._reach.get(
+                remaining[0], frozenset()
+            )
+        self._fill(node, remaining, outcomes)
         return outcomes
 
     def _fill(self, node: str, onsets: Sequence[Onset], outcomes: dict[Onset, Outcome]) -> None:
-        """Add the outcomes between the first and the last onset, which are known."""
+        """Fill in the outcomes between the first and the last onset, which are known, by bisection."""
         if len(onsets) < 3:
             return
         first, last, between = outcomes[onsets[0]], outcomes[onsets[-1]], onsets[1:-1]
@@ -87,6 +92,7 @@ class Search:
         return not self._catching(events)
 
     def _try(self, node: str, onset: Onset) -> Outcome:
+        """Plant the defect at one onset, and judge the resulting journal."""
         planted = self.replays.plant(self.defect, node, onset.at, self.load)
         if isinstance(planted, NotPlanted):
             if planted.cause == "unobserved":
@@ -99,8 +105,8 @@ class Search:
 
     def _catching(self, events: Events) -> frozenset[str]:
         """Return some of the windows that do not hold in a journal; none only if all hold."""
-        others = [e for e in self.replays.expectations if e not in self._likely]
+        others = [expectation for expectation in self.replays.expectations if expectation not in self._likely]
         failing = self.replays.failing(events, self._likely) or self.replays.failing(events, others)
         if failing:
-            self._likely = [max(failing.values(), key=lambda e: e.phase == "always")]
+            self._likely = [max(failing.values(), key=lambda expectation: expectation.phase == "always")]
         return frozenset(failing)

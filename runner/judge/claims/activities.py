@@ -35,7 +35,11 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
 def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> bool:
     """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it."""
     end, unanswered = event["t"] + TOLERANCE_S, event.get("unanswered", ())
-    crashed = {e["node"] for e in index.storage if e["what"] == "crash_point" and start <= e["t"] <= end}
+    crashed = {
+        storage_event["node"]
+        for storage_event in index.storage
+        if storage_event["what"] == "crash_point" and start <= storage_event["t"] <= end
+    }
     return bool(unanswered) and crashed.issuperset(unanswered)
 
 
@@ -44,18 +48,19 @@ def describe_activity(event: ActivityEvent) -> str:
     duration = (
         "" if (began := event.get("from")) is None else f" after {float(event['t']) - float(began):.1f} s"
     )
-    why = f": {event['why']}" if event.get("why") else ""
+    detail = f": {event['why']}" if event.get("why") else ""
     status = str(event["status"])
     if status == "succeeded":
         return f"succeeded{duration}{_output(event.get('output'))}"
     if status == "timeout":
         return str(event.get("why") or f"the activity timed out{duration}")
     if status == "unfinished":
-        return f"the activity was still running when the run ended{why}"
-    return f"the activity failed{duration}{why}"
+        return f"the activity was still running when the run ended{detail}"
+    return f"the activity failed{duration}{detail}"
 
 
 def _output(output: Any) -> str:
+    """Format an activity's output as the end of a sentence; empty if there is none."""
     if output is None:
         return ""
     return f": {shown(output)}"

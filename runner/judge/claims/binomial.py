@@ -18,9 +18,9 @@ def confidence_interval(count: int, of: int, level: float = 0.99) -> tuple[float
     if of <= 0:
         return 0.0, 1.0
     count = min(max(count, 0), of)
-    rest = (1 - level) / 2
-    low = 0.0 if count == 0 else _solve(lambda p: _at_least(count, of, p) > rest)
-    high = 1.0 if count == of else _solve(lambda p: _at_least(count + 1, of, p) > 1 - rest)
+    tail_probability = (1 - level) / 2
+    low = 0.0 if count == 0 else _solve(lambda p: _at_least(count, of, p) > tail_probability)
+    high = 1.0 if count == of else _solve(lambda p: _at_least(count + 1, of, p) > 1 - tail_probability)
     return low, high
 
 
@@ -33,20 +33,20 @@ def _solve(is_over: Callable[[float], bool]) -> float:
     return (low + high) / 2
 
 
-def _at_least(count: int, of: int, p: float) -> float:
-    """Return P(X >= count) for X ~ Binomial(of, p), where 1 <= count <= of and 0 < p < 1."""
-    if count > of * p:
-        return _sum(count, of, p)
-    return 1 - _sum(of - count + 1, of, 1 - p)
+def _at_least(count: int, trials: int, p: float) -> float:
+    """Return P(X >= count) for X ~ Binomial(trials, p), where 1 <= count <= trials and 0 < p < 1."""
+    if count > trials * p:
+        return _upper_tail(count, trials, p)
+    return 1 - _upper_tail(trials - count + 1, trials, 1 - p)
 
 
-def _sum(count: int, of: int, p: float) -> float:
+def _upper_tail(count: int, trials: int, p: float) -> float:
     """Sum the upper binomial tail from ``count``. The terms must decrease from the first."""
-    choices = math.lgamma(of + 1) - math.lgamma(count + 1) - math.lgamma(of - count + 1)
-    term = math.exp(choices + count * math.log(p) + (of - count) * math.log1p(-p))
+    log_combinations = math.lgamma(trials + 1) - math.lgamma(count + 1) - math.lgamma(trials - count + 1)
+    term = math.exp(log_combinations + count * math.log(p) + (trials - count) * math.log1p(-p))
     total = term
-    for at in range(count, of):
-        term *= (of - at) / (at + 1) * p / (1 - p)
+    for successes in range(count, trials):
+        term *= (trials - successes) / (successes + 1) * p / (1 - p)
         total += term
         if term < total * 1e-12:
             break

@@ -64,14 +64,17 @@ class PortHeartbeats(Heartbeats):
     def is_closed_alone(self, start: float, end: float) -> bool:
         """Check whether probes were dropped in the interval while ordinary heartbeats passed."""
         return any(
-            min(b, d, end) - max(a, c, start) > TOLERANCE_S
-            for a, b in self.spans(False)
-            for c, d in self.others.spans(True)
+            min(dropped_to, passing_to, end) - max(dropped_from, passing_from, start) > TOLERANCE_S
+            for dropped_from, dropped_to in self.spans(False)
+            for passing_from, passing_to in self.others.spans(True)
         )
 
     def is_hidden(self, start: float, end: float) -> bool:
         """Check whether no ordinary heartbeats passed in the interval."""
-        return not any(min(b, end) - max(a, start) > TOLERANCE_S for a, b in self.others.spans(True))
+        return not any(
+            min(passing_to, end) - max(passing_from, start) > TOLERANCE_S
+            for passing_from, passing_to in self.others.spans(True)
+        )
 
 
 def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
@@ -79,37 +82,46 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     start, end = interval.start, index.closed if interval.end is None else interval.end
     middle = active_midpoint(index, occurrence, interval, end)
     probed = cut_by(list(_probes(index, occurrence, middle)), start, end)
-    usable = [w for w in probed if w.works(start, end)]
-    passed = [e for w in usable for e in w.passed(occurrence.name, start, end)]
-    moved, _ = traffic_across(index, occurrence, start, end)
-    silent = [w for w in usable if w.is_closed_alone(start, end)]
-    begun = [t for w in silent if (t := w.first(False, start, end)) is not None]
-    evidence = [*_excluded_probes(probed, usable, start, end), *passed, *moved]
-    if silent:
+    usable = [probe for probe in probed if probe.works(start, end)]
+    leaks = [item for probe in usable for item in probe.passed(occurrence.name, start, end)]
+    traffic, _ = traffic_across(index, occurrence, start, end)
+    blocked = [probe for probe in usable if probe.is_closed_alone(start, end)]
+    blocked_times = [t for probe in blocked if (t := probe.first(False, start, end)) is not None]
+    evidence = [*_excluded_probes(probed, usable, start, end), *leaks, *traffic]
+    if blocked:
         text = (
-            f"{len(silent)} of {len(usable)} port probes were dropped while other traffic passed: "
-            f"{_describe_probes(silent)}"
+            f"{len(blocked)} of {len(usable)} port probes were dropped while other traffic passed: "
+            f"{_describe_probes(blocked)}"
         )
-        evidence.append(Evidence("blocked ports", "none pass", text, min(begun, default=None), not passed))
-    healed, healed_at, left = _verify_heal(index, usable, end)
-    if left:
+        evidence.append(
+            Evidence("blocked ports", "none pass", text, min(blocked_times, default=None), not leaks)
+        )
+    healed, healed_at, heal_problem = _verify_heal(index, usable, end)
+    if heal_problem:
         agrees = False if healed is False else None
-        evidence.append(Evidence("blocked ports after the heal", "all pass", left, end, agrees))
-    why = (
-        _unverified_port(index, occurrence, middle, probed, silent)
-        or next((_unverified_probe(w) for w in usable if w not in silent and not w.is_hidden(start, end)), "")
+        evidence.append(Evidence("blocked ports after the heal", "all pass", heal_problem, end, agrees))
+    gap = (
+        _unverified_port(index, occurrence, middle, probed, blocked)
+        or next(
+            (
+                _unverified_probe(probe)
+                for probe in usable
+                if probe not in blocked and not probe.is_hidden(start, end)
+            ),
+            "",
+        )
         or monitoring_gap(index, start, end)
         or bypass_reason(index, occurrence)
     )
-    effective = False if passed or moved else (None if why else True)
+    effective = False if leaks or traffic else (None if gap else True)
     return ClaimResult(
         effective,
         healed,
-        max(begun, default=None),
+        max(blocked_times, default=None),
         healed_at,
         tuple(evidence),
-        why=why if effective is None else "",
-        why_left=left,
+        why=gap if effective is None else "",
+        why_left=heal_problem,
     )
 
 
@@ -118,15 +130,16 @@ def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Itera
     for (a, b, port, label), beats in index.port_beats.items():
         if {a, b} & occurrence.touched and _is_closed(index, (a, b), port, middle):
             name = f"{a}→{b}"
-            others = Heartbeats(index, name, (a, b), index.beats.get((a, b), ()), lambda _: False)
+            ordinary = Heartbeats(index, name, (a, b), index.beats.get((a, b), ()), lambda _: False)
             drops = partial(_drops, index, (a, b), port)
             side = label.split()[-1]
             yield PortHeartbeats(
-                index, f"{name} at {port} ({label})", (a, b), beats, drops, port, side, others
+                index, f"{name} at {port} ({label})", (a, b), beats, drops, port, side, ordinary
             )
 
 
 def _is_closed(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
+    """Check whether the model blocks this port between the pair at ``t``."""
     closed = PortCut.between(index.line.state(t), *pair)
     return closed is not None and port in closed.ports
 
@@ -140,8 +153,8 @@ def _excluded_probes(
     probed: Sequence[PortHeartbeats], usable: Sequence[PortHeartbeats], start: float, end: float
 ) -> list[Evidence]:
     """Return evidence entries that list the uninformative probes and the reasons."""
-    never_open = [p.name for p in probed if p not in usable]
-    hidden = [p.name for p in usable if p.is_hidden(start, end)]
+    never_open = [probe.name for probe in probed if probe not in usable]
+    hidden = [probe.name for probe in usable if probe.is_hidden(start, end)]
     return [
         Evidence("excluded ports", expected, f"{reason}: {names(excluded, 5)}", start)
         for excluded, expected, reason in (
@@ -152,9 +165,11 @@ def _excluded_probes(
     ]
 
 
-def _describe_probes(silent: Sequence[PortHeartbeats]) -> str:
+def _describe_probes(blocked: Sequence[PortHeartbeats]) -> str:
     """Format probes as ``p2p from n1 to n3, p2p from n2 to n4``."""
-    return names(list(dict.fromkeys(f"{w.port} from {w.pair[0]} to {w.pair[1]}" for w in silent)), 5)
+    return names(
+        list(dict.fromkeys(f"{probe.port} from {probe.pair[0]} to {probe.pair[1]}" for probe in blocked)), 5
+    )
 
 
 def _unverified_port(
@@ -162,7 +177,7 @@ def _unverified_port(
     occurrence: Occurrence,
     t: float,
     probed: Sequence[PortHeartbeats],
-    silent: Sequence[PortHeartbeats],
+    blocked_probes: Sequence[PortHeartbeats],
 ) -> str:
     """Describe a blocked port that has no evidence, or return an empty string.
 
@@ -170,16 +185,22 @@ def _unverified_port(
     have the port.
     """
     state = index.line.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
-    blocks = [frozenset(b) for b in state["blocks"]]
+    blocks = [frozenset(members) for members in state["blocks"]]
     for i, j, ports in state[PortCut.pairs]:
         if not (blocks[i] | blocks[j]) & occurrence.touched:
             continue
         tested, blocked = (
-            {(w.port, w.side) for w in probes if w.pair[0] in blocks[i] and w.pair[1] in blocks[j]}
-            for probes in (probed, silent)
+            {
+                (probe.port, probe.side)
+                for probe in probes
+                if probe.pair[0] in blocks[i] and probe.pair[1] in blocks[j]
+            }
+            for probes in (probed, blocked_probes)
         )
         for port in ports:
-            if not any(port == p for p, _ in blocked) or any(p == port for p, _ in tested - blocked):
+            if not any(port == probed_port for probed_port, _ in blocked) or any(
+                probed_port == port for probed_port, _ in tested - blocked
+            ):
                 senders, receivers = (names(sorted(blocks[k]), 3) for k in (i, j))
                 return f"no probe confirmed that only port {port} is blocked from {senders} to {receivers}"
     return ""
@@ -194,14 +215,17 @@ def _verify_heal(
 ) -> tuple[bool | None, float | None, str]:
     """Check the heal like ``verify_heal``, but be inconclusive if a pair has stayed unreachable."""
     healed, healed_at, problem = verify_heal(index, usable, end)
-    away = [
-        p.name for p in usable if p.state(index.last_t) is None and p.first(True, end, index.last_t) is None
+    cut_off = [
+        probe.name
+        for probe in usable
+        if probe.state(index.last_t) is None and probe.first(True, end, index.last_t) is None
     ]
-    if healed and away:
+    if healed and cut_off:
         return (
             None,
             None,
-            f"the heal cannot be verified because these nodes are unreachable on all ports: {names(away, 5)}",
+            "the heal cannot be verified because these nodes are unreachable on all ports: "
+            f"{names(cut_off, 5)}",
         )
     return healed, healed_at, problem
 
@@ -215,30 +239,32 @@ class PortMeasurement(StreamMeasurement):
         """Choose the node pairs and ports to probe, by seed, for each pair of node groups."""
         if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.occurrences):
             return []
-        for each in (PAIRS_PER_LINK, 1):
-            probes = self._choose_probes(plan, models, each)
+        for pairs_per_link in (PAIRS_PER_LINK, 1):
+            probes = self._choose_probes(plan, models, pairs_per_link)
             if len(probes) <= MAX_PROBES:
                 return probes
         return Random(self._run.seed).sample(probes, MAX_PROBES)
 
-    def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], each: int) -> list[Probe]:
-        """Choose ``each`` pairs per link and port, preferring pairs that are not fully cut."""
+    def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], count: int) -> list[Probe]:
+        """Choose ``count`` node pairs per link and port, preferring pairs that are not fully cut."""
         ports = ports_of(plan)
         probes: dict[Probe, None] = {}
         for model in models:
             blocks, closed = model.on_links(PortCut)
             for (i, j), cut in closed.items():
                 rng = Random(f"{self._run.seed} {sorted(blocks[i])} {sorted(blocks[j])}")
-                here, there = (_sample_nodes(rng, blocks[k]) for k in (i, j))
-                pairs = [(a, b) for a in here for b in there if a != b]
-                pairs = [p for p in pairs if not model.is_cut(*p)] or pairs
+                sources, destinations = (_sample_nodes(rng, blocks[k]) for k in (i, j))
+                pairs = [(a, b) for a in sources for b in destinations if a != b]
+                pairs = [pair for pair in pairs if not model.is_cut(*pair)] or pairs
                 for port in cut.ports:
-                    able = [
-                        p for p in pairs if isinstance(port, int) or any(port in ports.get(n, ()) for n in p)
+                    eligible = [
+                        pair
+                        for pair in pairs
+                        if isinstance(port, int) or any(port in ports.get(node, ()) for node in pair)
                     ]
-                    known = [p for p in able if (*p, port) in probes]
-                    new = [p for p in able if p not in known]
-                    chosen = rng.sample(new, min(max(0, each - len(known)), len(new)))
+                    already_chosen = [pair for pair in eligible if (*pair, port) in probes]
+                    new = [pair for pair in eligible if pair not in already_chosen]
+                    chosen = rng.sample(new, min(max(0, count - len(already_chosen)), len(new)))
                     probes |= dict.fromkeys((a, b, port) for a, b in chosen)
         return list(probes)
 

@@ -25,44 +25,57 @@ AGE_S = 0.25
 def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the clock skew in one interval of a fault occurrence."""
     end = index.closed if interval.end is None else interval.end
-    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     evidence: list[Evidence] = []
-    seen: dict[str, float] = {}
-    for t, node, pid, offset, error, why in _measurements(index, interval.start - TOLERANCE_S, end):
+    confirmed_at: dict[str, float] = {}
+    for t, node, pid, offset, error, reason in _measurements(index, interval.start - TOLERANCE_S, end):
         if node not in nodes or index.line.status(t, node) == "down":
             continue
         expected, slack = _expected(index, node, t)
         if offset is None:
-            text = f"{node}'s process {pid} is not affected by the clock skew: {why or 'not covered'}"
+            text = f"{node}'s process {pid} is not affected by the clock skew: {reason or 'not covered'}"
             evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
-        elif min(abs(offset - w) for w in expected) <= max(TOLERANCE_NS, error or 0.0) + slack:
-            seen.setdefault(node, t)
+        elif (
+            min(abs(offset - expected_offset) for expected_offset in expected)
+            <= max(TOLERANCE_NS, error or 0.0) + slack
+        ):
+            confirmed_at.setdefault(node, t)
         else:
             text = (
                 f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
             )
             evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
-    unseen = [n for n in nodes if n not in seen and not (seen and _is_down(index, n, interval.start, end))]
-    if seen and not evidence:
-        text = f"{names([n for n in nodes if n in seen], 6)}: offset as configured"
+    unmeasured = [
+        node
+        for node in nodes
+        if node not in confirmed_at and not (confirmed_at and _is_down(index, node, interval.start, end))
+    ]
+    if confirmed_at and not evidence:
+        text = f"{names([node for node in nodes if node in confirmed_at], 6)}: offset as configured"
         evidence.append(
-            Evidence("clock offsets of the processes", "offset as configured", text, max(seen.values()), True)
+            Evidence(
+                "clock offsets of the processes",
+                "offset as configured",
+                text,
+                max(confirmed_at.values()),
+                True,
+            )
         )
-    disproved = any(e.agrees is False for e in evidence)
+    disproved = any(item.agrees is False for item in evidence)
     healed, healed_at, why_left = _restored(index, nodes, end)
-    if nodes and not disproved and not any(_changes(index, n, interval.start, end) for n in nodes):
-        why = (
+    if nodes and not disproved and not any(_changes(index, node, interval.start, end) for node in nodes):
+        reason = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
-        return ClaimResult(None, healed, None, healed_at, tuple(evidence), why, why_left)
+        return ClaimResult(None, healed, None, healed_at, tuple(evidence), reason, why_left)
     return ClaimResult(
-        False if disproved else (None if unseen or not nodes else True),
+        False if disproved else (None if unmeasured or not nodes else True),
         healed,
-        max(seen.values(), default=None),
+        max(confirmed_at.values(), default=None),
         healed_at,
         tuple(evidence),
-        f"the clock of {names(unseen)} was not measured" if unseen else "",
+        f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
         why_left,
     )
 
@@ -79,7 +92,7 @@ def _changes(index: JournalIndex, node: str, start: float, end: float) -> bool:
 
 def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(c.status().get(node) == "down" for c in index.line.between(start + 0.01, end - 0.01))
+    return all(change.status().get(node) == "down" for change in index.line.between(start + 0.01, end - 0.01))
 
 
 def _measurements(
@@ -102,8 +115,10 @@ def _measurements(
         else:
             requested_at = float(event.get("asked", t))
             for node, rows in (event.get("nodes") or {}).items():
-                conditions = [s.get("clocks", {}).get(node) for s in index.line.states(requested_at, t)]
-                if any(c != conditions[0] for c in conditions):
+                conditions = [
+                    state.get("clocks", {}).get(node) for state in index.line.states(requested_at, t)
+                ]
+                if any(condition != conditions[0] for condition in conditions):
                     continue  # The request spans a clock change, so the expected offset is ambiguous.
                 for row in rows:
                     covered = row.get("covered", True)
@@ -120,7 +135,7 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
     offsets = [condition.error_at(t) * 1e9]
     for _, amplitude, _ in condition.strobes:
         # Near a strobe edge, either level may have been measured.
-        offsets += [o + sign * amplitude * 1e9 for o in list(offsets) for sign in (1, -1)]
+        offsets += [offset + sign * amplitude * 1e9 for offset in list(offsets) for sign in (1, -1)]
     rate = 1.0 if condition.frozen_since is not None else sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
     return offsets, rate * AGE_S * 1e9
 
@@ -139,8 +154,8 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
         if index.line.state(t).get("clocks", {}).get(node):
             expected, drift_ns = _expected(index, node, t)
             is_restored = all(
-                min(abs(o - e) for e in expected) <= TOLERANCE_NS + drift_ns
-                for _, o in event.get("offset_ns") or ()
+                min(abs(offset - expected_offset) for expected_offset in expected) <= TOLERANCE_NS + drift_ns
+                for _, offset in event.get("offset_ns") or ()
             )
         else:
             is_restored = bool(event.get("restored"))
@@ -161,7 +176,7 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
     if problems:
         node, problem = next(iter(problems.items()))
         return False, None, f"{node}: {problem}"
-    unreported = [n for n in nodes if n not in restored_at]
+    unreported = [node for node in nodes if node not in restored_at]
     if unreported:
         return None, None, f"the agent did not report restoring the clock of {names(unreported)}"
     return True, max(restored_at.values(), default=end), ""
@@ -187,7 +202,9 @@ def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
     """Check whether a clock fault is active at ``t``, or its removal may still be in progress."""
     changes = index.line.changes[: index.line.index(t) + 1]
     # Clocks are applied last, and later changes can overtake a slow one.
-    applying_s = [c.done - c.at for c in changes[-1:]] + [t - c.at for c in changes if c.done >= t]
+    applying_s = [change.done - change.at for change in changes[-1:]] + [
+        t - change.at for change in changes if change.done >= t
+    ]
     since = t - TOLERANCE_S - max(applying_s, default=0.0)
     return any(state.get("clocks", {}).get(node) for state in index.line.states(since, t))
 
@@ -210,9 +227,9 @@ class ClockMeasurement(Measurement):
         The first is needed because nodes started in the phase do not report their clock offset.
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
-        right, self._skewed = self._skewed - skewed, skewed
-        if right:
-            self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(right)))
+        restored, self._skewed = self._skewed - skewed, skewed
+        if restored:
+            self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(restored)))
         for occurrence in phase.present:
             nodes = list(phase.state_of(occurrence).get(ClockCondition.key, ()))
             if not nodes:
@@ -224,6 +241,7 @@ class ClockMeasurement(Measurement):
                 self._run.look(phase.next_s - BEFORE_END_S, measure)
 
     def _measure(self, nodes: list[str]) -> None:
+        """Request the clock offsets of the nodes' processes, and journal them."""
         requested_at = round(self._run.now(), 6)
         response = self._run.fleet.request("clock", nodes=nodes, within_s=20)
         emit(self._run.write, ClockCheckEvent, nodes=response, asked=requested_at)

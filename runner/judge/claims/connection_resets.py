@@ -31,50 +31,56 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     """Verify one connection reset. A reset leaves nothing to heal."""
     since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
     resets = [
-        e
-        for e in index.resets
-        if e["event"] == "reset" and since <= float(e["t"]) <= until and _concerns(e.get("pairs"), occurrence)
+        event
+        for event in index.resets
+        if event["event"] == "reset"
+        and since <= float(event["t"]) <= until
+        and _concerns(event.get("pairs"), occurrence)
     ]
-    checks = [e for e in index.resets if e["event"] == "reset_check" and e.get("trial") == occurrence.name]
-    checks = [e for e in checks if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
+    checks = [
+        event
+        for event in index.resets
+        if event["event"] == "reset_check" and event.get("trial") == occurrence.name
+    ]
+    checks = [event for event in checks if abs(float(event["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
     if not resets:
         return ClaimResult(None, None, why="the agent did not report resetting any connections")
-    at = float(resets[-1]["t"])
-    destroyed = sum(int(e.get("destroyed") or 0) for e in resets)
-    left = sum(int(e.get("left") or 0) for e in resets)
-    survivors = [f"{a}–{b}" for e in checks for a, b in e.get("left", ())]
-    summary = f"{destroyed} destroyed, {left} left" if left else f"{destroyed} destroyed"
+    reset_at = float(resets[-1]["t"])
+    destroyed = sum(int(event.get("destroyed") or 0) for event in resets)
+    remaining = sum(int(event.get("left") or 0) for event in resets)
+    survivors = [f"{a}–{b}" for event in checks for a, b in event.get("left", ())]
+    summary = f"{destroyed} destroyed, {remaining} left" if remaining else f"{destroyed} destroyed"
     evidence = [
         Evidence(
             "connections",
             "none left",
             summary,
-            at,
-            bool(destroyed) and not left if destroyed or left else None,
+            reset_at,
+            bool(destroyed) and not remaining if destroyed or remaining else None,
         )
     ]
     if checks:
-        before = sum(int(e.get("before") or 0) for e in checks)
+        before = sum(int(event.get("before") or 0) for event in checks)
         text = (
             f"of {before} earlier connections, {names(survivors, 5)} survived"
             if survivors
             else f"none of {before} earlier connections survived"
         )
         evidence.append(
-            Evidence("connections before and after the reset", "none survives", text, at, not survivors)
+            Evidence("connections before and after the reset", "none survives", text, reset_at, not survivors)
         )
-    if left or survivors:
+    if remaining or survivors:
         return ClaimResult(
-            False, None, at, None, tuple(evidence), f"connections survived the reset: {summary}"
+            False, None, reset_at, None, tuple(evidence), f"connections survived the reset: {summary}"
         )
     if not destroyed:
-        return ClaimResult(None, None, at, None, tuple(evidence), "there was no connection to reset")
-    if not any(int(e.get("before") or 0) for e in checks):
+        return ClaimResult(None, None, reset_at, None, tuple(evidence), "there was no connection to reset")
+    if not any(int(event.get("before") or 0) for event in checks):
         reason = (
             "no connection was observed before the reset" if checks else "the connections were not sampled"
         )
-        return ClaimResult(None, None, at, None, tuple(evidence), reason)
-    return ClaimResult(True, True, at, at, tuple(evidence))
+        return ClaimResult(None, None, reset_at, None, tuple(evidence), reason)
+    return ClaimResult(True, True, reset_at, reset_at, tuple(evidence))
 
 
 def _concerns(pairs: object, occurrence: Occurrence) -> bool:
@@ -89,44 +95,49 @@ class ResetMeasurement(Measurement):
 
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
-        self._foreseen: set[tuple[str, float]] = set()
+        self._scheduled: set[tuple[str, float]] = set()
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
-        self._foreseen = {(name, at) for name, at in self._foreseen if name not in occurrences}
+        self._scheduled = {(name, at) for name, at in self._scheduled if name not in occurrences}
 
     def foresee(self, occurrence: PlannedOccurrence) -> None:
         """Schedule one measurement for each reset of the fault occurrence."""
         for span in occurrence.spans if "reset" in occurrence.fault.claims() else ():
             event = event_of(occurrence, span)
             key = (occurrence.name, span.start_s)
-            if key not in self._foreseen and event is not None and "pairs" in event:
-                self._foreseen.add(key)
+            if key not in self._scheduled and event is not None and "pairs" in event:
+                self._scheduled.add(key)
                 cuts = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
-                measure = partial(self._before, occurrence.name, cuts, span.start_s)
+                measure = partial(self._list_before_reset, occurrence.name, cuts, span.start_s)
                 self._run.ahead(span.start_s - AHEAD_S, measure)
 
-    def _before(self, occurrence: str, of: Mapping[str, Any], at_s: float) -> None:
+    def _list_before_reset(self, occurrence: str, cuts: Mapping[str, Any], at_s: float) -> None:
+        """Request the list of connections, unless the reset at ``at_s`` has already begun."""
         if self._run.timeline() < at_s:
-            self._run.ask("streams", partial(self._seen_before, occurrence, of, at_s), eye=True, of=of)
+            self._run.ask(
+                "streams", partial(self._record_before_reset, occurrence, cuts, at_s), eye=True, of=cuts
+            )
 
-    def _seen_before(
-        self, occurrence: str, of: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]
+    def _record_before_reset(
+        self, occurrence: str, cuts: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]
     ) -> None:
+        """Keep the connections from before the reset, and schedule a second listing after it."""
         before, since = _connections(reply), self._run.journalled(reply["at"])
-        callback = partial(self._seen_after, occurrence, before, since)
-        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=of))
+        callback = partial(self._journal_survivors, occurrence, before, since)
+        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=cuts))
 
-    def _seen_after(
+    def _journal_survivors(
         self, occurrence: str, before: set[Connection], since: float, reply: Mapping[str, Any]
     ) -> None:
-        left = before & _connections(reply)
+        """Journal the connections that were listed both before and after the reset."""
+        survivors = before & _connections(reply)
         emit(
             self._run.write,
             ResetCheckEvent,
             trial=occurrence,
             before=len(before),
-            left=sorted({(a, b) for a, b, _ in left}),
+            left=sorted({(a, b) for a, b, _ in survivors}),
             **base.since(since),
             to=self._run.journalled(reply["at"]),
         )
@@ -136,8 +147,8 @@ def _connections(reply: Mapping[str, Any]) -> set[Connection]:
     """Deduplicate streams into connections, identified by the sorted nodes and their ports."""
     connections = set()
     for a, b, key, _ in reply["streams"]:
-        here, _, there = str(key).partition(">")
-        connections.add((a, b, f"{here}>{there}") if a <= b else (b, a, f"{there}>{here}"))
+        local, _, remote = str(key).partition(">")
+        connections.add((a, b, f"{local}>{remote}") if a <= b else (b, a, f"{remote}>{local}"))
     return connections
 
 

@@ -30,16 +30,23 @@ def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence
 
 
 def _restarts(occurrence: Occurrence, node: str) -> bool:
+    """Return whether a fault occurrence restarts or starts the node."""
     return node in occurrence.touched and bool(occurrence.claims & {"down", "restarted", "started"})
 
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
     """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
-    later = (o for o in index.occurrences.values() if occurrence.end is not None and o.start > occurrence.end)
-    return min((o.start for o in later if _restarts(o, node)), default=inf)
+    later = (
+        other
+        for other in index.occurrences.values()
+        if occurrence.end is not None and other.start > occurrence.end
+    )
+    return min((other.start for other in later if _restarts(other, node)), default=inf)
 
 
 def unverified_wipe(occurrence: Occurrence, evidence: tuple[Evidence, ...]) -> str:
     """Return the reason why a required wipe is unverified, or an empty string."""
-    open_ = [e for e in evidence if e.agrees is None and occurrence.kind not in EMPTY_DISK_SUFFICES]
-    return f"{open_[0].what}: {open_[0].seen}" if open_ else ""
+    unverified = [
+        item for item in evidence if item.agrees is None and occurrence.kind not in EMPTY_DISK_SUFFICES
+    ]
+    return f"{unverified[0].what}: {unverified[0].seen}" if unverified else ""

@@ -45,10 +45,12 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     gaps: list[str] = []
     heals: list[tuple[bool | None, str]] = []
     refuted = False
-    for node in (n for n in occurrence.targets if interval.units is None or n in interval.units):
+    for node in (
+        target for target in occurrence.targets if interval.units is None or target in interval.units
+    ):
         hosts = index.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
-        before = _last(index, node, 0.0, interval.start)
-        after = _first(index, node, end, float("inf"))
+        before = _last_responses(index, node, 0.0, interval.start)
+        after = _first_responses(index, node, end, float("inf"))
         reason = _baseline_problem(before, hosts)
         checks = list(_checks(index, node, interval.start, end + TOLERANCE_S))
         if reason or not checks:
@@ -57,7 +59,9 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         for t, responses in checks:
             summary, resolved = _compare_responses(before, responses, hosts)
             refuted = refuted or bool(resolved)
-            control_ok = all(_has_response(a) for h, a in responses.items() if h not in hosts)
+            control_ok = all(
+                _has_response(response) for host, response in responses.items() if host not in hosts
+            )
             agrees = False if resolved else (True if control_ok else None)
             if not control_ok and not resolved:
                 gaps.append(f"{node}: the control DNS query also failed")
@@ -84,12 +88,13 @@ def _checks(index: JournalIndex, node: str, start: float, end: float) -> Iterato
             yield t, event["hosts"]
 
 
-def _last(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+def _last_responses(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+    """Return the results of the node's last DNS check in the time range, if any."""
     checks = list(_checks(index, node, start, end))
     return checks[-1][1] if checks else None
 
 
-def _first(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+def _first_responses(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
     return next((responses for _, responses in _checks(index, node, start, end)), None)
 
 
@@ -101,25 +106,29 @@ def _baseline_problem(before: Responses | None, hosts: Any) -> str:
     """Return the reason why the pre-fault results are not a usable baseline, or an empty string."""
     if before is None:
         return "DNS was not queried before the fault"
-    silent = [h for h, a in before.items() if not _has_response(a)]
-    if silent:
+    unanswered = [host for host, response in before.items() if not _has_response(response)]
+    if unanswered:
         return (
-            f"DNS queries for {names(silent, 3)} already failed before the fault "
-            f"({before[silent[0]].get('why')})"
+            f"DNS queries for {names(unanswered, 3)} already failed before the fault "
+            f"({before[unanswered[0]].get('why')})"
         )
-    missing = [h for h in hosts if h not in before]
+    missing = [host for host in hosts if host not in before]
     return f"DNS was not queried for {names(missing, 3)} before the fault" if missing else ""
 
 
-def _compare_responses(before: Responses | None, answers: Responses, hosts: Any) -> tuple[str, list[str]]:
+def _compare_responses(before: Responses | None, responses: Responses, hosts: Any) -> tuple[str, list[str]]:
     """Return a summary of the responses and the targeted hostnames that resolved as before."""
     earlier = before or {}
-    same = [h for h in hosts if h in answers and _has_response(answers[h]) and answers[h] == earlier.get(h)]
-    words = [
-        f"{h}: {a.get('why') if not _has_response(a) or a.get('why') != OK else 'answered'}"
-        for h, a in answers.items()
+    unaffected = [
+        host
+        for host in hosts
+        if host in responses and _has_response(responses[host]) and responses[host] == earlier.get(host)
     ]
-    return ", ".join(words), same
+    descriptions = [
+        f"{host}: {'answered' if _has_response(reply) and reply.get('why') == OK else reply.get('why')}"
+        for host, reply in responses.items()
+    ]
+    return ", ".join(descriptions), unaffected
 
 
 def _healed(
@@ -136,11 +145,13 @@ def _healed(
     Return (result, problem), and append to ``evidence``.
     """
     blocked = index.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
-    unblocked = [h for h in hosts if h not in blocked]
+    unblocked = [host for host in hosts if host not in blocked]
     if after is None or not unblocked:
         return None, f"DNS was not queried from {node} after the heal"
-    changed = [h for h in unblocked if h in after and after[h] != (before or {}).get(h)]
-    failed_controls = [h for h, a in after.items() if h not in hosts and not _has_response(a)]
+    changed = [host for host in unblocked if host in after and after[host] != (before or {}).get(host)]
+    failed_controls = [
+        host for host, response in after.items() if host not in hosts and not _has_response(response)
+    ]
     agrees = None if failed_controls else not changed
     summary, _ = _compare_responses(before, after, unblocked)
     evidence.append(Evidence(f"DNS queries from {node} after the heal", "answered", summary, end, agrees))
@@ -154,20 +165,20 @@ class DnsMeasurement(Measurement):
 
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
-        self._on: dict[str, dict[str, frozenset[str]]] = {}
+        self._blocked_hosts: dict[str, dict[str, frozenset[str]]] = {}
         """Blocked hostnames by node, for each occurrence that is active or awaits its heal check."""
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:
-            self._on.pop(occurrence, None)
+            self._blocked_hosts.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Query the hostnames that will be blocked, as a baseline."""
         if room_s > MIN_QUERY_TIMEOUT_S:
             for occurrence in occurrences:
                 for t in future_activations(occurrence, self._run.timeline()):
-                    for node, hosts in self._failing(occurrence, t).items():
+                    for node, hosts in self._hosts_by_node(occurrence, t).items():
                         self._resolve(node, hosts, room_s)
 
     def begun(self, phase: Phase) -> None:
@@ -175,37 +186,42 @@ class DnsMeasurement(Measurement):
         for occurrence in phase.plan.occurrences:
             if "dns" not in occurrence.fault.claims():
                 continue
-            if is_on := phase.has(occurrence):
-                self._on[occurrence.name] = self._failing(occurrence, phase.change.at_s)
+            if is_active := phase.has(occurrence):
+                self._blocked_hosts[occurrence.name] = self._hosts_by_node(occurrence, phase.change.at_s)
             now, until, available_s, ended = (
                 phase.now_s,
                 phase.until_s,
                 phase.available_s,
-                "" if is_on else occurrence.name,
+                "" if is_active else occurrence.name,
             )
-            last = now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
+            last_query_s = (
+                now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
+            )
             for node, hosts in (
-                self._on.get(occurrence.name, {}).items() if available_s > MIN_QUERY_TIMEOUT_S else ()
+                self._blocked_hosts.get(occurrence.name, {}).items()
+                if available_s > MIN_QUERY_TIMEOUT_S
+                else ()
             ):
                 self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended))
-                if is_on and last > now + SETTLE_S + QUERY_TIMEOUT_S:
-                    self._run.at(last, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
+                if is_active and last_query_s > now + SETTLE_S + QUERY_TIMEOUT_S:
+                    self._run.at(last_query_s, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
-    def _failing(self, occurrence: PlannedOccurrence, t: float) -> dict[str, frozenset[str]]:
+    def _hosts_by_node(self, occurrence: PlannedOccurrence, t: float) -> dict[str, frozenset[str]]:
+        """Return the hostnames that the occurrence blocks at each node at ``t``."""
         unresolved = own_effect(occurrence, self._run.names, t).on_nodes(DnsFailure)
-        return {node: one.hosts for node, one in unresolved.items()}
+        return {node: failure.hosts for node, failure in unresolved.items()}
 
     def _resolve(self, node: str, hosts: Iterable[str], available_s: float, ended: str = "") -> None:
         """Query hostnames from a node within ``available_s`` seconds.
 
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
-        self._on.pop(ended, None)
+        self._blocked_hosts.pop(ended, None)
         queried, timeout = [*sorted(hosts), CONTROL], min(available_s, QUERY_TIMEOUT_S)
-        callback = partial(self._resolved, node, self._run.now())
+        callback = partial(self._journal_responses, node, self._run.now())
         self._run.ask("resolve", callback, eye=True, node=node, hosts=queried, timeout=timeout)
 
-    def _resolved(self, node: str, asked_at: float, reply: Mapping[str, Any]) -> None:
+    def _journal_responses(self, node: str, asked_at: float, reply: Mapping[str, Any]) -> None:
         emit(self._run.write, DnsCheckEvent, node=node, hosts=reply, asked=asked_at)
 
 

@@ -25,7 +25,7 @@ def escaped(
 ) -> list[tuple[str, float, float]]:
     """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds."""
     spans = []
-    has_lapses = any(c in claims() and claims()[c].lapses for c in occurrence.claims)
+    has_lapses = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
     for event in index.places:
         until = float(event["t"])
@@ -38,10 +38,10 @@ def escaped(
 def escaped_at(index: JournalIndex, t: float) -> frozenset[str]:
     """Return the nodes to which active faults did not apply during a reachability scan around ``t``."""
     return frozenset(
-        str(e["node"])
-        for e in index.places
-        if (leaked_s := float(e.get("leaked_s") or 0.0))
-        and e["t"] - leaked_s - SCAN_S <= t <= e["t"] + SCAN_S
+        str(event["node"])
+        for event in index.places
+        if (leaked_s := float(event.get("leaked_s") or 0.0))
+        and event["t"] - leaked_s - SCAN_S <= t <= event["t"] + SCAN_S
     )
 
 
@@ -52,11 +52,11 @@ def escape_evidence(
     evidence: dict[tuple[str, float], Evidence] = {}
     for interval in intervals:
         for node, since, until in escaped(index, occurrence, interval):
-            seen = f"escaped '{occurrence.name}' {format_span(since, until, index.start)}"
+            text = f"escaped '{occurrence.name}' {format_span(since, until, index.start)}"
             evidence[node, since] = Evidence(
                 f"fault reapplied to {node}",
                 f"within {REAPPLY_S:g} s",
-                seen,
+                text,
                 since,
                 until - since <= REAPPLY_S,
             )

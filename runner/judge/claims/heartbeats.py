@@ -52,7 +52,11 @@ class Heartbeats:
 
     def first(self, through: bool, start: float, end: float) -> float | None:
         """Return when heartbeats first began to pass (``through``) or to be dropped in the time range."""
-        times = [s for s, t in self.transitions if t is through and start - TOLERANCE_S <= s <= end]
+        times = [
+            since
+            for since, passing in self.transitions
+            if passing is through and start - TOLERANCE_S <= since <= end
+        ]
         return times[0] if times else None
 
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
@@ -68,8 +72,8 @@ class Heartbeats:
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
             for i, (since, passing) in enumerate(self.transitions):
                 until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
-                a, b = max(since, cut_from), min(until, cut_to)
-                if passing and b > a:
+                leak_from, leak_to = max(since, cut_from), min(until, cut_to)
+                if passing and leak_to > leak_from:
                     span = max(since, start), min(until, end)
                     text = f"packets passed {self.name} {format_span(*span, index.start)}"
                     yield Evidence(
@@ -84,18 +88,18 @@ class Heartbeats:
         """Return the first time from ``end`` on at which the model passes heartbeats, or None."""
         if not self.is_cut(end + 2 * TOLERANCE_S):
             return end
-        later = (c.done for c in self.index.line.changes if c.at > end + 2 * TOLERANCE_S)
+        later = (change.done for change in self.index.line.changes if change.at > end + 2 * TOLERANCE_S)
         return next((t for t in later if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
         """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
         changes = self.index.line.between(start, end)
         for i, change in enumerate(changes):
-            a = max(start, change.done) + TOLERANCE_S
-            b = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
-            b -= slack(change.state, *self.pair)
-            if b > a and self.is_cut(max(start, change.at)):
-                yield a, b
+            cut_from = max(start, change.done) + TOLERANCE_S
+            cut_to = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
+            cut_to -= slack(change.state, *self.pair)
+            if cut_to > cut_from and self.is_cut(max(start, change.at)):
+                yield cut_from, cut_to
 
 
 Kind = TypeVar("Kind", bound=Heartbeats)
@@ -104,11 +108,11 @@ Kind = TypeVar("Kind", bound=Heartbeats)
 def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
     """Merge periods in which a node pair was cut if only the timing tolerance separates them."""
     merged: list[tuple[float, float]] = []
-    for a, b in spans:
-        if merged and a - merged[-1][1] <= 2 * TOLERANCE_S + 0.1:
-            merged[-1] = (merged[-1][0], b)
+    for start, end in spans:
+        if merged and start - merged[-1][1] <= 2 * TOLERANCE_S + 0.1:
+            merged[-1] = (merged[-1][0], end)
         else:
-            merged.append((a, b))
+            merged.append((start, end))
     return merged
 
 
@@ -117,16 +121,20 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
 
     A pair is excluded if other faults also cut it before and after this fault.
     """
-    own = [w for w in cut if not (w.is_cut(start - 0.01) and w.is_cut(end + 2 * TOLERANCE_S))]
-    return own or list(cut)
+    exclusive = [
+        heartbeats
+        for heartbeats in cut
+        if not (heartbeats.is_cut(start - 0.01) and heartbeats.is_cut(end + 2 * TOLERANCE_S))
+    ]
+    return exclusive or list(cut)
 
 
 def verify_heal(
     index: JournalIndex, watched: Sequence[Heartbeats], end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that heartbeats pass again after ``end``. Return (result, time of the last, problem)."""
-    free = [(w, t) for w in watched if (t := w.free_from(end)) is not None]
-    if not free:
+    uncut = [(heartbeats, t) for heartbeats in watched if (t := heartbeats.free_from(end)) is not None]
+    if not uncut:
         return (
             None,
             None,
@@ -135,35 +143,47 @@ def verify_heal(
             else "no node pair was monitored with heartbeats",
         )
     # Pairs that other faults still cut can only be checked later, so they are a fallback.
-    chosen = [(w, t) for w, t in free if t == end] or free
-    back = [w.first(True, t, index.last_t) for w, t in chosen]
-    out = [(w, t) for (w, t), passed in zip(chosen, back, strict=True) if passed is None]
-    silent = [(w, t) for w, t in out if w.state(index.last_t) is False]
-    passing = [t for t in back if t is not None]
-    if not silent and not passing and any(w.state(index.last_t) is None for w, _ in chosen):
+    checked = [(heartbeats, t) for heartbeats, t in uncut if t == end] or uncut
+    resumed_times = [heartbeats.first(True, t, index.last_t) for heartbeats, t in checked]
+    not_resumed = [
+        (heartbeats, t)
+        for (heartbeats, t), resumed_at in zip(checked, resumed_times, strict=True)
+        if resumed_at is None
+    ]
+    silent = [(heartbeats, t) for heartbeats, t in not_resumed if heartbeats.state(index.last_t) is False]
+    passing = [t for t in resumed_times if t is not None]
+    if (
+        not silent
+        and not passing
+        and any(heartbeats.state(index.last_t) is None for heartbeats, _ in checked)
+    ):
         return None, None, "reachability between the nodes could no longer be observed"
     if not silent:
         return True, max(passing, default=end), ""
-    text = f"heartbeats {names([w.name for w, _ in silent], 5)} still blocked"
-    seen = index.observed_until - max(t for _, t in silent)
-    if seen < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
-        return None, None, f"the run ended {seen:.1f} s after the heal, too soon to verify it"
+    text = f"heartbeats {names([heartbeats.name for heartbeats, _ in silent], 5)} still blocked"
+    watched_s = index.observed_until - max(t for _, t in silent)
+    if watched_s < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
+        return None, None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
     return False, None, f"{text} {index.observed_until - end:.1f} s after the heal"
 
 
 def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
     """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
     for since, until in index.blind:
-        a, b = max(since, start), min(until, end)
-        if b - a > MAX_GAP_S:
+        begin, stop = max(since, start), min(until, end)
+        if stop - begin > MAX_GAP_S:
             return (
-                f"no heartbeat was sent {format_span(a, b, index.start)}: the host or the monitor process "
-                "was stalled"
+                f"no heartbeat was sent {format_span(begin, stop, index.start)}: "
+                "the host or the monitor process was stalled"
             )
     return ""
 
 
 def longest_transit_s(index: JournalIndex) -> float:
     """Return the longest modeled packet transit time of the run, in seconds."""
-    parts = [p for c in index.line.changes for _, _, p in (c.state.get("links") or {}).get("shaped", ())]
-    return max((max_transit_s(p) for p in parts), default=0.0)
+    conditions = [
+        parameters
+        for change in index.line.changes
+        for _, _, parameters in (change.state.get("links") or {}).get("shaped", ())
+    ]
+    return max((max_transit_s(parameters) for parameters in conditions), default=0.0)

@@ -67,22 +67,28 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     """Verify the link conditions in one interval of a fault occurrence."""
     end = index.closed if interval.end is None else interval.end
     during = [
-        c
-        for c in _checks(index, interval.start, end + TOLERANCE_S)
-        if c.event.get("trial") == occurrence.name
+        check
+        for check in _checks(index, interval.start, end + TOLERANCE_S)
+        if check.event.get("trial") == occurrence.name
     ]
-    cases = [(check, list(_cases(index, occurrence, check, interval, end))) for check in during]
-    results = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
-    effective, why = _combine(results)
+    pairs_by_check = [(check, list(_cases(index, occurrence, check, interval, end))) for check in during]
+    results = [
+        result
+        for check, pairs in pairs_by_check
+        for result in _findings(check, pairs, times=len(pairs_by_check))
+    ]
+    effective, reason = _combine(results)
     if not results:
-        why = (
+        reason = (
             "the affected links are partitioned and cannot be measured"
-            if any(_cut(index, c) for c in during)
+            if any(_has_cut_pair(index, check) for check in during)
             else "the affected links were not measured"
         )
-    healed, left, after = _verify_heal(index, occurrence, [c for _, of in cases for c in of], end)
-    evidence = tuple(e for f in (*results, *after) for e in f.evidence)
-    measured = ClaimResult(effective, healed, evidence=evidence, why=why, why_left=left)
+    healed, heal_problem, heal_results = _verify_heal(
+        index, occurrence, [pair for _, pairs in pairs_by_check for pair in pairs], end
+    )
+    evidence = tuple(item for result in (*results, *heal_results) for item in result.evidence)
+    measured = ClaimResult(effective, healed, evidence=evidence, why=reason, why_left=heal_problem)
     return as_commanded(index, interval, end, measured)
 
 
@@ -95,21 +101,25 @@ class _Check:
     """A label suffix for a measurement taken while the fault is not active."""
 
     def figures(self) -> Iterator[tuple[Pair, PacketStats]]:
-        late, over = float(self.event.get("late_s") or 0.0), self.event.get("over") or self.until - self.since
+        """Yield each measured node pair with its packet statistics."""
+        late_s, duration_s = (
+            float(self.event.get("late_s") or 0.0),
+            self.event.get("over") or self.until - self.since,
+        )
         for name, data in self.event["pairs"].items():
             a, _, b = name.partition(" ")
-            yield (a, b), PacketStats.read(data, late, float(over))
+            yield (a, b), PacketStats.read(data, late_s, float(duration_s))
 
 
 def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
     """Return the measurements that lie entirely within the time range."""
-    checks = (_Check(e, float(e["from"]), float(e["to"]), when) for e in index.links)
-    return [c for c in checks if start <= c.since and c.until <= end]
+    checks = (_Check(event, float(event["from"]), float(event["to"]), when) for event in index.links)
+    return [check for check in checks if start <= check.since and check.until <= end]
 
 
-def _constant(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
+def _constant_condition(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
     """Return the pair's condition during a measurement, or None if it was cut or changed."""
-    changes = [c.at for c in index.line.changes if check.since < c.at <= check.until]
+    changes = [change.at for change in index.line.changes if check.since < change.at <= check.until]
     times = (check.since, *changes)
     if any(index.line.is_cut(t, *pair) for t in times):
         return None
@@ -117,7 +127,7 @@ def _constant(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition |
     return conditions.pop() if len(conditions) == 1 else None
 
 
-def _cut(index: JournalIndex, check: _Check) -> bool:
+def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
     return any(index.line.is_cut(check.since, *pair) for pair, _ in check.figures())
 
 
@@ -130,7 +140,7 @@ def _cases(
     """
     cases = []
     for pair, stats in check.figures():
-        expected = _constant(index, check, pair)
+        expected = _constant_condition(index, check, pair)
         if expected is not None:
             alternative = _without(index, check, pair, interval.start)
             cases.append(
@@ -143,8 +153,8 @@ def _cases(
                 )
             )
     units = interval.units
-    touched = [c for c in cases if units is None or set(c.pair) & units]
-    yield from (c for c in touched or cases if c.parts)
+    touched = [case for case in cases if units is None or set(case.pair) & units]
+    yield from (case for case in touched or cases if case.parts)
 
 
 def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
@@ -165,7 +175,7 @@ def _baseline(
     for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
         for measured_pair, stats in check.figures():
             if measured_pair == pair and not stats.doubt and stats.median is not None:
-                constant = _constant(index, check, pair)
+                constant = _constant_condition(index, check, pair)
                 if constant is not None:
                     return stats, constant
     return None, LinkCondition()
@@ -176,8 +186,8 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
 
     ``times`` is the number of repeated measurements, for the Bonferroni correction of the confidence level.
     """
-    chances = times * sum(p in PROBABILITIES for c in cases for p in c.parts)
-    level = 1 - (1 - CONFIDENCE) / max(1, chances)
+    test_count = times * sum(parameter in PROBABILITIES for case in cases for parameter in case.parts)
+    level = 1 - (1 - CONFIDENCE) / max(1, test_count)
     groups: dict[tuple[str, Any, Any], list[MeasuredPair]] = {}
     for case in cases:
         for part in case.parts:
@@ -187,55 +197,65 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
 
 
 def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: float) -> ParameterResult:
-    matches = [(c, compare_parameter(parameter, c, level)) for c in group]
-    refuting = [(c, m) for c, m in matches if m.agrees is False]
-    agreeing = [(c, m) for c, m in matches if m.agrees]
+    """Combine the pairs' results for one link parameter.
+
+    One mismatching pair refutes the fault. A probability is confirmed only if the pooled packets also rule
+    out the alternative.
+    """
+    matches = [(case, compare_parameter(parameter, case, level)) for case in group]
+    refuting = [(case, comparison) for case, comparison in matches if comparison.agrees is False]
+    agreeing = [(case, comparison) for case, comparison in matches if comparison.agrees]
     if refuting:
-        shown = tuple(_evidence(check, parameter, [c], m) for c, m in refuting[:SHOWN])
+        shown = tuple(
+            _evidence(check, parameter, [case], comparison) for case, comparison in refuting[:SHOWN]
+        )
         return ParameterResult(parameter, False, shown)
-    reason = next((m.why for _, m in matches if m.agrees is None), "")
+    reason = next((comparison.why for _, comparison in matches if comparison.agrees is None), "")
     if agreeing and parameter in PROBABILITIES and not reason:
-        reason = ambiguity_reason(parameter, [c for c, _ in agreeing], level)
+        reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
     reported = agreeing or matches
     match = (
         reported[0][1]
         if len(reported) == 1
-        else _summarize_pairs(parameter, [m for _, m in reported], [c for c, _ in reported])
+        else _summarize_pairs(
+            parameter, [comparison for _, comparison in reported], [case for case, _ in reported]
+        )
     )
     agrees = True if agreeing and (parameter not in PROBABILITIES or not reason) else None
-    evidence = _evidence(check, parameter, [c for c, _ in reported], Match(agrees, match.seen))
+    evidence = _evidence(check, parameter, [case for case, _ in reported], Match(agrees, match.seen))
     return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
 
 
-def _summarize_pairs(part: str, answers: list[Match], cases: list[MeasuredPair]) -> Match:
+def _summarize_pairs(part: str, matches: list[Match], cases: list[MeasuredPair]) -> Match:
     """Summarize several pairs as the first pair's result and a count of the others."""
     return Match(
-        answers[0].agrees,
-        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {answers[0].seen}; similar on {len(cases) - 1} more links",
+        matches[0].agrees,
+        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {matches[0].seen}; similar on {len(cases) - 1} more links",
     )
 
 
-def _evidence(check: _Check, part: str, cases: list[MeasuredPair], answer: Match) -> Evidence:
-    pairs = names([f"{a}→{b}" for a, b in (c.pair for c in cases)], 4)
-    by = f", by {check.event['by']}" if check.event.get("by") else ""
-    expected = format_parameter(part, cases[0].asked)
+def _evidence(check: _Check, parameter: str, cases: list[MeasuredPair], match: Match) -> Evidence:
+    """Build the evidence entry for one link parameter, measured on these pairs."""
+    pairs = names([f"{a}→{b}" for a, b in (case.pair for case in cases)], 4)
+    method = f", by {check.event['by']}" if check.event.get("by") else ""
+    expected = format_parameter(parameter, cases[0].asked)
     return Evidence(
-        f"{LABELS.get(part, part)} {pairs}{check.when}",
+        f"{LABELS.get(parameter, parameter)} {pairs}{check.when}",
         expected,
-        answer.seen + by,
+        match.seen + method,
         check.since,
-        answer.agrees,
+        match.agrees,
     )
 
 
 def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
     """Return (result, reason): False on any mismatch, True if every parameter was confirmed."""
-    if any(f.agrees is False for f in results):
+    if any(result.agrees is False for result in results):
         return False, ""
-    shown = {f.part for f in results if f.agrees}
-    open_ = next((f for f in results if f.part not in shown), None)
-    if open_ is not None:
-        return None, f"{LABELS.get(open_.part, open_.part)}: {open_.why}"
+    confirmed = {result.part for result in results if result.agrees}
+    unconfirmed = next((result for result in results if result.part not in confirmed), None)
+    if unconfirmed is not None:
+        return None, f"{LABELS.get(unconfirmed.part, unconfirmed.part)}: {unconfirmed.why}"
     return (True, "") if results else (None, "")
 
 
@@ -245,20 +265,31 @@ def _verify_heal(
     """Check that the pairs match the model after the fault. Return (result, problem, findings)."""
     if occurrence.permanent:
         return None, "", []
-    pending = {c.pair: c for c in cases}
+    pending = {case.pair: case for case in cases}
     findings: list[ParameterResult] = []
     for check in _checks(index, end, float("inf"), " after the heal"):
         measured = []
         for pair, stats in check.figures():
-            old = pending.get(pair)
-            expected = _constant(index, check, pair) if old else None
-            if old is not None and expected is not None and expected != old.asked:
-                measured.append(MeasuredPair(pair, stats, expected, old.asked, old.base, old.base_condition))
+            during_fault = pending.get(pair)
+            expected = _constant_condition(index, check, pair) if during_fault else None
+            if during_fault is not None and expected is not None and expected != during_fault.asked:
+                measured.append(
+                    MeasuredPair(
+                        pair,
+                        stats,
+                        expected,
+                        during_fault.asked,
+                        during_fault.base,
+                        during_fault.base_condition,
+                    )
+                )
                 del pending[pair]
         findings += _findings(check, measured)
     agrees, reason = _combine(findings)
     if agrees is False:
-        counterexample = next(e for f in findings for e in f.evidence if e.agrees is False)
+        counterexample = next(
+            item for finding in findings for item in finding.evidence if item.agrees is False
+        )
         return False, f"{counterexample.what}: {counterexample.seen}", findings
     if not findings:
         return None, "the affected links were not measured after the heal", []
@@ -272,7 +303,7 @@ class LinkMeasurement(Measurement):
 
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
-        self._known: dict[str, dict[Pair, LinkCondition]] = {}
+        self._conditions: dict[str, dict[Pair, LinkCondition]] = {}
         """Conditions by pair, for each occurrence that is active or awaits its heal check."""
         self._measured_as: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
@@ -280,7 +311,7 @@ class LinkMeasurement(Measurement):
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:
-            self._known.pop(occurrence, None)
+            self._conditions.pop(occurrence, None)
             self._measured_as.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
@@ -288,9 +319,9 @@ class LinkMeasurement(Measurement):
         pairs: dict[Pair, LinkCondition] = {}
         for occurrence in occurrences:
             for t in future_activations(occurrence, self._run.timeline()):
-                total = model_at(plan, t)
-                found = self._pairs(occurrence, total, t)
-                pairs |= {p: total.link(*p) for p in found if p not in pairs}
+                model = model_at(plan, t)
+                affected = self._pairs(occurrence, model, t)
+                pairs |= {pair: model.link(*pair) for pair in affected if pair not in pairs}
         if pairs:
             self._measure("", dict(list(pairs.items())[:MAX_BASELINE_PAIRS]), room_s, {})
 
@@ -300,21 +331,23 @@ class LinkMeasurement(Measurement):
             if "shaped" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):
-                self._during(occurrence, phase)
-            elif self._known.get(occurrence.name):
+                self._schedule_during(occurrence, phase)
+            elif self._conditions.get(occurrence.name):
                 # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
                 after = {
-                    p: _with_rate(phase.change.model.link(*p), previous.rate_bit_s)
-                    for p, previous in self._known[occurrence.name].items()
+                    pair: _with_rate(phase.change.model.link(*pair), previous.rate_bit_s)
+                    for pair, previous in self._conditions[occurrence.name].items()
                 }
                 measure = partial(self._measure_after, occurrence.name, after, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, occurrence: PlannedOccurrence, total: NetworkModel, t: float) -> list[Pair]:
+        """Choose the node pairs on which to measure the occurrence's effect at ``t``."""
         effect = own_effect(occurrence, self._run.names, t)
         return chosen_pairs(effect, total, self._run.seed, self._same_host)
 
-    def _during(self, occurrence: PlannedOccurrence, phase: Phase) -> None:
+    def _schedule_during(self, occurrence: PlannedOccurrence, phase: Phase) -> None:
+        """Schedule a measurement if the links changed, and a second one before the fault ends if it fits."""
         model, at_s, available_s, until = (
             phase.change.model,
             phase.change.at_s,
@@ -322,24 +355,26 @@ class LinkMeasurement(Measurement):
             phase.until_s,
         )
         pairs = self._pairs(occurrence, model, at_s)
-        expected = {p: model.link(*p) for p in pairs}
+        expected = {pair: model.link(*pair) for pair in pairs}
         others = model_at(
-            phase.plan, at_s, among=[t for t in phase.plan.occurrences if t.name != occurrence.name]
+            phase.plan,
+            at_s,
+            among=[other for other in phase.plan.occurrences if other.name != occurrence.name],
         )
-        without = {p: others.link(*p) for p in pairs}
-        self._known.setdefault(occurrence.name, {}).update(expected)
-        last = (
+        without = {pair: others.link(*pair) for pair in pairs}
+        self._conditions.setdefault(occurrence.name, {}).update(expected)
+        second_at_s = (
             None
             if until is None or active_units(occurrence.spans, until)
             else self._last_time(expected, until, available_s)
         )
-        met = {p: (expected[p], model.is_cut(*p)) for p in pairs}
-        each = available_s if last is None else available_s / 2
-        measure = partial(self._measure_phase, occurrence.name, met, each, without)
-        if pairs and self._measured_as.get(occurrence.name) != met:
+        link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
+        per_measurement_s = available_s if second_at_s is None else available_s / 2
+        measure = partial(self._measure_phase, occurrence.name, link_states, per_measurement_s, without)
+        if pairs and self._measured_as.get(occurrence.name) != link_states:
             self._run.at(phase.now_s + SETTLE_S, measure)
-        if pairs and last is not None:
-            self._run.at(last, measure)
+        if pairs and second_at_s is not None:
+            self._run.at(second_at_s, measure)
 
     def _last_time(
         self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
@@ -348,34 +383,45 @@ class LinkMeasurement(Measurement):
 
         Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
         """
-        full, half = (requests(expected, s, self._run.fleet.host_of) for s in (available_s, available_s / 2))
-        by_chance = any(getattr(c, part) for c in expected.values() for part in PROBABILITIES)
-        fits = sum(len(r.pairs) for r in half) == len(expected) and all(
-            r.over_s >= MIN_DURATION_S for r in half
+        full, half = (
+            requests(expected, duration_s, self._run.fleet.host_of)
+            for duration_s in (available_s, available_s / 2)
         )
-        if not fits or (by_chance and [r.count for r in half] != [r.count for r in full]):
+        is_probabilistic = any(
+            getattr(expected_condition, part)
+            for expected_condition in expected.values()
+            for part in PROBABILITIES
+        )
+        fits = sum(len(request.pairs) for request in half) == len(expected) and all(
+            request.over_s >= MIN_DURATION_S for request in half
+        )
+        if not fits or (
+            is_probabilistic and [request.count for request in half] != [request.count for request in full]
+        ):
             return None
-        return until - BEFORE_END_S - sum(r.lasts_s for r in half)
+        return until - BEFORE_END_S - sum(request.lasts_s for request in half)
 
     def _measure_phase(
         self,
         occurrence: str,
-        met: dict[Pair, tuple[LinkCondition, bool]],
+        link_states: dict[Pair, tuple[LinkCondition, bool]],
         available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> None:
-        self._measured_as[occurrence] = met
+        """Measure an active fault's links. If not all pairs fit, the next phase measures them again."""
+        self._measured_as[occurrence] = link_states
         if not self._measure(
-            occurrence, {p: expected for p, (expected, _) in met.items()}, available_s, without
+            occurrence, {pair: expected for pair, (expected, _) in link_states.items()}, available_s, without
         ):
             del self._measured_as[occurrence]
 
     def _measure_after(
         self, occurrence: str, after: Mapping[Pair, LinkCondition], available_s: float
     ) -> None:
+        """Measure the links after the heal. If not all pairs fit, the next phase measures them again."""
         self._measured_as.pop(occurrence, None)
         if self._measure(occurrence, after, available_s, {}):
-            self._known.pop(occurrence, None)
+            self._conditions.pop(occurrence, None)
 
     def _same_host(self, a: str, b: str) -> bool:
         return self._run.fleet.host_of(a) == self._run.fleet.host_of(b)
@@ -392,17 +438,17 @@ class LinkMeasurement(Measurement):
         for request in batches:
             self._run.ask(
                 "measure",
-                partial(self._measured, occurrence, request, without),
+                partial(self._journal_result, occurrence, request, without),
                 otherwise=lambda: self._measured_as.update({occurrence: {}}),
                 eye=True,
                 within_s=request.within_s,
-                pairs=[list(p) for p in request.pairs],
+                pairs=[list(pair) for pair in request.pairs],
                 count=request.count,
                 over=request.over_s,
                 rate=request.rate,
                 wait=request.wait_s,
             )
-        all_fit = sum(len(r.pairs) for r in batches) == len(conditions)
+        all_fit = sum(len(request.pairs) for request in batches) == len(conditions)
         if not all_fit:
             subject = (
                 f"the links affected by '{occurrence}'" if occurrence else "links before the first fault"
@@ -410,19 +456,20 @@ class LinkMeasurement(Measurement):
             self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, available_s):.1f} s")
         return all_fit
 
-    def _measured(
+    def _journal_result(
         self,
         occurrence: str,
         request: Request,
         without: Mapping[Pair, LinkCondition],
         response: Mapping[str, Any],
     ) -> None:
+        """Journal the packet statistics of one link measurement."""
         emit(
             self._run.write,
             LinksCheckEvent,
             trial=occurrence or None,
             pairs=response["pairs"],
-            without={" ".join(p): without[p].describe() for p in request.pairs if p in without},
+            without={" ".join(pair): without[pair].describe() for pair in request.pairs if pair in without},
             over=request.over_s,
             late_s=response.get("late_s") or 0.0,
             by=str(self._run.fleet.hello.get("capabilities", {}).get("links") or ""),
@@ -432,6 +479,7 @@ class LinkMeasurement(Measurement):
 
 
 def _with_rate(condition: LinkCondition, rate: float | None) -> LinkCondition:
+    """Add a bandwidth limit to a condition that has none."""
     return (
         condition
         if rate is None or condition.rate_bit_s is not None

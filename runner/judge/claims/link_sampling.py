@@ -58,24 +58,25 @@ def chosen_pairs(
     Take two pairs per link. Above ``MAX_PAIRS``, take one per link, and then only a sample of the links. Only
     nodes that are ``together`` (on one host) can be measured.
     """
-    order = {n: i for i, n in enumerate(total.nodes)}
+    order = {node: i for i, node in enumerate(total.nodes)}
     blocks, shaped = total.on_links(LinkCondition)
-    named = [sorted(b, key=order.__getitem__) for b in blocks]
+    sorted_blocks = [sorted(b, key=order.__getitem__) for b in blocks]
     by_blocks: dict[tuple[int, int], list[Pair]] = {}
     links = random.Random(seed).sample(list(shaped), len(shaped))
     for i, j in links:
         if sum(map(bool, by_blocks.values())) == MAX_PAIRS:
             break
-        rng = random.Random(f"{seed} measure {named[i]} {named[j]}")
+        rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
+        # Random picks may be unusable, so the attempts are limited.
         for _ in range(20):
-            a, b = rng.choice(named[i]), rng.choice(named[j])
-            had = by_blocks.setdefault((i, j), [])
-            if a != b and (a, b) not in had and together(a, b) and own.link(a, b):
-                had.append((a, b))
-            if len(had) == PAIRS_PER_LINK:
+            a, b = rng.choice(sorted_blocks[i]), rng.choice(sorted_blocks[j])
+            block_pairs = by_blocks.setdefault((i, j), [])
+            if a != b and (a, b) not in block_pairs and together(a, b) and own.link(a, b):
+                block_pairs.append((a, b))
+            if len(block_pairs) == PAIRS_PER_LINK:
                 break
-    pairs = [p for some in by_blocks.values() for p in some]
-    return pairs if len(pairs) <= MAX_PAIRS else [some[0] for some in by_blocks.values() if some]
+    pairs = [pair for chosen in by_blocks.values() for pair in chosen]
+    return pairs if len(pairs) <= MAX_PAIRS else [chosen[0] for chosen in by_blocks.values() if chosen]
 
 
 @dataclass(frozen=True)
@@ -112,13 +113,17 @@ def requests(
         pairs_by_key.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
     planned = []
     for (_, rate), pairs in pairs_by_key.items():
-        late = max(conditions[p].delay_s + conditions[p].jitter_s for p in pairs)
-        wait = WAIT_S + 2 * late
-        available_s = room_s - late - (0.0 if rate is None else _trains_s(len(pairs), rate, late))
+        max_delay_s = max(
+            conditions[measured_pair].delay_s + conditions[measured_pair].jitter_s for measured_pair in pairs
+        )
+        wait_s = WAIT_S + 2 * max_delay_s
+        available_s = (
+            room_s - max_delay_s - (0.0 if rate is None else _trains_s(len(pairs), rate, max_delay_s))
+        )
         duration_s = min(available_s, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
         count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
         if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
-            planned.append(Request(tuple(pairs), count, duration_s, rate, wait))
+            planned.append(Request(tuple(pairs), count, duration_s, rate, wait_s))
     return planned
 
 
@@ -134,33 +139,51 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     Heartbeats and reachability scans use them (see ``watch`` in the protocol). Return None if no link is
     degraded.
     """
-    rules = [tuple(r for r in m.rules if isinstance(r.condition, LinkCondition)) for m in models]
-    distinct = [NetworkModel(names, rules=r) for r in dict.fromkeys(rules) if r]
+    rules = [
+        tuple(rule for rule in model.rules if isinstance(rule.condition, LinkCondition)) for model in models
+    ]
+    distinct = [NetworkModel(names, rules=link_rules) for link_rules in dict.fromkeys(rules) if link_rules]
     if not distinct:
         return None
-    joint = NetworkModel(names, rules=tuple(dict.fromkeys(r for m in distinct for r in m.rules)))
-    order = {n: i for i, n in enumerate(names)}
-    blocks = [sorted(b, key=order.__getitem__) for b in joint.blocks()]
+    # Each block of the combined model lies within one block of every single model.
+    combined = NetworkModel(
+        names, rules=tuple(dict.fromkeys(rule for model in distinct for rule in model.rules))
+    )
+    order = {node: i for i, node in enumerate(names)}
+    blocks = [sorted(block, key=order.__getitem__) for block in combined.blocks()]
     worst: dict[tuple[int, int], tuple[float, int]] = {}
     for model in distinct:
-        parted, shaped = model.on_links(LinkCondition)
-        block_of = {n: i for i, members in enumerate(parted) for n in members}
-        needed = {link: (_slack(c), _loss_run(c)) for link, c in shaped.items()}
-        at = [block_of[b[0]] for b in blocks]
+        model_blocks, shaped = model.on_links(LinkCondition)
+        block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
+        needed = {link: (_slack(condition), _loss_run(condition)) for link, condition in shaped.items()}
+        model_block_index = [block_of[block[0]] for block in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
-            if (i != j or len(blocks[i]) > 1) and (tolerances := needed.get((at[i], at[j]))):
-                slack, row = worst.get((i, j), (0.0, 1))
-                worst[i, j] = max(slack, tolerances[0]), max(row, tolerances[1])
-    pairs = [[i, j, round(slack, 6), row] for (i, j), (slack, row) in worst.items() if slack or row > 1]
+            if (i != j or len(blocks[i]) > 1) and (
+                tolerances := needed.get((model_block_index[i], model_block_index[j]))
+            ):
+                slack, loss_run = worst.get((i, j), (0.0, 1))
+                worst[i, j] = max(slack, tolerances[0]), max(loss_run, tolerances[1])
+    pairs = [
+        [i, j, round(slack, 6), loss_run]
+        for (i, j), (slack, loss_run) in worst.items()
+        if slack or loss_run > 1
+    ]
     return {"blocks": blocks, "pairs": pairs}
 
 
 def _slack(link: LinkCondition) -> float:
+    """Return the longest transit time of a packet on a link, in seconds."""
     return link.delay_s + link.jitter_s + (QUEUE_S if link.rate_bit_s else 0.0)
 
 
 def _loss_run(link: LinkCondition) -> int:
     """Return how many consecutive lost packets rule out random loss. Corrupt datagrams count as lost."""
-    lost = 1 - (1 - link.loss) * (1 - link.corrupt)
-    row = 1 if lost <= 0 else MAX_LOSS_RUN if lost >= 1 else math.ceil(math.log(FALSE_ALARM) / math.log(lost))
-    return min(max(row, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)
+    loss_probability = 1 - (1 - link.loss) * (1 - link.corrupt)
+    run_length = (
+        1
+        if loss_probability <= 0
+        else MAX_LOSS_RUN
+        if loss_probability >= 1
+        else math.ceil(math.log(FALSE_ALARM) / math.log(loss_probability))
+    )
+    return min(max(run_length, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)

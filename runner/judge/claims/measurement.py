@@ -144,4 +144,4 @@ class Measurement:
 
 def future_activations(occurrence: PlannedOccurrence, now: float) -> list[float]:
     """Return up to ``MAX_SPANS`` future activation times of a fault occurrence."""
-    return [s.start_s for s in occurrence.spans if s.start_s > now][:MAX_SPANS]
+    return [span.start_s for span in occurrence.spans if span.start_s > now][:MAX_SPANS]

@@ -43,7 +43,7 @@ class _Flow:
     @property
     def is_active(self) -> bool:
         """Whether a count grew after the first sample."""
-        return any(i and sum(now) > sum(self.counts.get(i - 1, ())) for i, now in self.counts.items())
+        return any(i and sum(counts) > sum(self.counts.get(i - 1, ())) for i, counts in self.counts.items())
 
     def mirrors(self, other: _Flow) -> bool:
         """Check whether the byte counts fit the two ends of one TCP connection.
@@ -56,9 +56,9 @@ class _Flow:
             return False
         return all(
             earlier <= later + SYN_BYTES
-            for here, there in ((self, other), (other, self))
+            for flow, opposite in ((self, other), (other, self))
             for i in steps
-            for earlier, later in zip(here.counts[i], reversed(there.counts[i + 1]), strict=True)
+            for earlier, later in zip(flow.counts[i], reversed(opposite.counts[i + 1]), strict=True)
         )
 
 
@@ -70,7 +70,7 @@ class NatTraffic:
 
     def __init__(self, cuts: Mapping[str, Any], unlisted: Collection[str] = ()) -> None:
         self._block = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
-        self._cut = {frozenset(one[:2]) for one in cuts["cut"]}
+        self._cut = {frozenset(link[:2]) for link in cuts["cut"]}
         self._unlisted = frozenset(unlisted)
         self._samples = 0
         self._complete: set[int] = set()
@@ -117,8 +117,8 @@ class NatTraffic:
         for (protocol, direction, port), clients in sorted(self._flows.items()):
             servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
             for a, b in self._separated(clients, servers):
-                ends = (a, b), clients[a].values(), servers[b].values()
-                if self._may_join(protocol, direction, port, *ends):
+                pair_and_flows = (a, b), clients[a].values(), servers[b].values()
+                if self._may_join(protocol, direction, port, *pair_and_flows):
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         for a, b in self._separated(self._udp_errors.keys() - self._connected, self._block):
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
@@ -151,13 +151,17 @@ class NatTraffic:
         For UDP, known addresses count only on the same port number, because each protocol of a node may
         advertise a different address.
         """
-        known = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
-        uses_known_addresses = known.issuperset(pair)
+        on_known_addresses = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
+        uses_known_addresses = on_known_addresses.issuperset(pair)
         # Nodes that use known addresses may have a second path, unless all their addresses are known. Even
         # then, flows that only appear during the partition look like a fallback to a further address.
         is_fallback = not any(0 in flow.counts for flow in chain(sent, received))
         is_external = uses_known_addresses and self._unlisted.isdisjoint(pair) and not is_fallback
-        if protocol == "TCP" and not is_external and any(x.mirrors(y) for x, y in product(sent, received)):
+        if (
+            protocol == "TCP"
+            and not is_external
+            and any(outgoing.mirrors(incoming) for outgoing, incoming in product(sent, received))
+        ):
             return True
         if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's
             sent, received = ([flow for flow in flows if flow.is_active] for flows in (sent, received))
@@ -169,8 +173,10 @@ class NatTraffic:
         # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
         return bool(sent and received) and not (uses_known_addresses if protocol == "TCP" else is_external)
 
-    def _separated(self, these: Iterable[str], those: Iterable[str]) -> Iterator[tuple[str, str]]:
+    def _separated(
+        self, first_nodes: Iterable[str], second_nodes: Iterable[str]
+    ) -> Iterator[tuple[str, str]]:
         """Yield the pairs that the partition separates in either direction."""
-        for a, b in product(sorted(these), sorted(those)):
+        for a, b in product(sorted(first_nodes), sorted(second_nodes)):
             if a != b and frozenset((self._block.get(a), self._block.get(b))) in self._cut:
                 yield a, b

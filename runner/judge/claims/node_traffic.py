@@ -57,6 +57,7 @@ class TrafficMeasurement(Measurement):
             self._poll(search)
 
     def _poll(self, search: _Search) -> None:
+        """Ask the hosts for the search's traffic, unless a request is pending or the search is done."""
         if search.is_pending or search.is_done:
             return
         search.is_pending = True
@@ -65,11 +66,12 @@ class TrafficMeasurement(Measurement):
         self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)
 
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
+        """Journal new senders or a first error, then finish the search or poll again."""
         search.is_pending = False
-        new, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
-        search.senders |= new
-        if new:
-            emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=sorted(new))
+        new_senders, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
+        search.senders |= new_senders
+        if new_senders:
+            emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=sorted(new_senders))
         elif errors and not search.has_error:
             search.has_error = True
             emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=[], problem=errors[0])
@@ -81,6 +83,7 @@ class TrafficMeasurement(Measurement):
             self._run.look(self._run.timeline() + POLL_S, partial(self._poll, search))
 
     def _finish(self, search: _Search) -> None:
+        """End a search, and tell the hosts to stop watching its links."""
         search.is_done = True
         self._run.ask("traffic", lambda _: None, eye=True, key=search.occurrence, of=None)
 

@@ -48,13 +48,17 @@ def _data_changes(
 
 def early_restart(index: JournalIndex, node: str, due: float) -> str:
     """Describe the container replacement that kept the node down at ``due``, or return an empty string."""
-    begun = [e for e in index.replacements if e["node"] == node and not e["done"] and e["t"] < due]
-    starts = [e["t"] for e in index.life if e["event"] == "started" and e.get("node") == node]
+    replacements = [
+        event
+        for event in index.replacements
+        if event["node"] == node and not event["done"] and event["t"] < due
+    ]
+    starts = [event["t"] for event in index.life if event["event"] == "started" and event.get("node") == node]
     # The first start of a waiting node also counts as a replacement.
     last_start = max((t for t in starts if t <= due), default=None)
-    if not begun or last_start is None or last_start >= begun[-1]["t"]:
+    if not replacements or last_start is None or last_start >= replacements[-1]["t"]:
         return ""
-    cause = "a wipe" if begun[-1]["wipe"] else "an upgrade"
+    cause = "a wipe" if replacements[-1]["wipe"] else "an upgrade"
     return (
         f"{node} was due to restart at {due - index.start:.2f} s, before it was back from {cause}; {REMEDY}"
     )

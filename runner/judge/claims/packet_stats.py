@@ -104,7 +104,11 @@ class MeasuredPair:
     def parts(self) -> list[str]:
         """The link parameters in which the expected condition and the alternative to rule out differ."""
         parameters = {**self.asked.describe(), **self.other.describe()}
-        return [p for p in parameters if getattr(self.asked, p) != getattr(self.other, p)]
+        return [
+            parameter
+            for parameter in parameters
+            if getattr(self.asked, parameter) != getattr(self.other, parameter)
+        ]
 
 
 @dataclass(frozen=True)
@@ -119,10 +123,10 @@ class Match:
 def condition(state: Mapping[str, Any], a: str, b: str) -> LinkCondition:
     """Return the link condition from ``a`` to ``b`` in a state, ignoring partitions."""
     links = state.get("links") or {}
-    block = {n: i for i, members in enumerate(links.get("blocks", ())) for n in members}
-    for i, j, parts in links.get("shaped", ()):
+    block = {node: i for i, members in enumerate(links.get("blocks", ())) for node in members}
+    for i, j, parameters in links.get("shaped", ()):
         if block.get(a) == i and block.get(b) == j and a != b:
-            return LinkCondition(**parts)
+            return LinkCondition(**parameters)
     return LinkCondition()
 
 
@@ -143,11 +147,13 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     A probability is only checked for consistency. ``ambiguity_reason`` pools all pairs to rule out the
     alternative.
     """
-    f = case.figures
-    if f.doubt and not (f.counts_valid and part in _COUNTED):
-        return Match(None, f.doubt, f.doubt)
-    if f.sent < MIN_PACKETS:
-        return Match(None, f"{f.sent} packets sent", f"{f.sent} packets are too few for a measurement")
+    stats = case.figures
+    if stats.doubt and not (stats.counts_valid and part in _COUNTED):
+        return Match(None, stats.doubt, stats.doubt)
+    if stats.sent < MIN_PACKETS:
+        return Match(
+            None, f"{stats.sent} packets sent", f"{stats.sent} packets are too few for a measurement"
+        )
     if part in PROBABILITIES:
         return _probability(part, case, level)
     if part == "rate_bit_s":
@@ -160,13 +166,13 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
 
     All pairs must have the same expected value and the same alternative.
     """
-    counts = [_count(part, c) for c in cases]
-    count, total = (sum(x) for x in zip(*counts, strict=True))
+    counts = [_count(part, case) for case in cases]
+    count, total = (sum(column) for column in zip(*counts, strict=True))
     low, high = confidence_interval(count, total, level)
     least, most = _range(part, cases[0].other, cases[0])
     if low > most or high < least:
         return ""
-    expected, other = (format_percent(getattr(c, part)) for c in (cases[0].asked, cases[0].other))
+    expected, other = (format_percent(getattr(link, part)) for link in (cases[0].asked, cases[0].other))
     return f"{total} packets are too few to distinguish {LABELS.get(part, part)} of {expected} from {other}"
 
 
@@ -187,62 +193,69 @@ def _ms(seconds: float) -> str:
 # -- probabilities
 
 
-def _count(part: str, case: MeasuredPair) -> tuple[int, int]:
-    f = case.figures
-    if part == "loss":
-        return f.sent - f.received, f.sent
-    if part == "duplicate":
-        return f.duplicated, f.sent
-    return (f.reordered if part == "reorder" else f.corrupted), f.received
+def _count(parameter: str, case: MeasuredPair) -> tuple[int, int]:
+    """Return the number of packets that show an impairment, and the total that it is a fraction of."""
+    stats = case.figures
+    if parameter == "loss":
+        return stats.sent - stats.received, stats.sent
+    if parameter == "duplicate":
+        return stats.duplicated, stats.sent
+    return (stats.reordered if parameter == "reorder" else stats.corrupted), stats.received
 
 
-def _range(part: str, c: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
+def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
     """Return the expected range of the fraction of affected packets; link impairments can interact."""
-    if part == "loss":
-        high = 1 - (1 - c.loss) * (1 - HEADER_FRACTION * c.corrupt)
+    if parameter == "loss":
+        high = 1 - (1 - link.loss) * (1 - HEADER_FRACTION * link.corrupt)
         base = case.base
         if base is not None and base.sent >= MIN_PACKETS and not case.base_condition.loss:
             # Add the network's baseline packet loss.
             high = 1 - (1 - high) * (base.received / base.sent)
-        return c.loss * (1 - c.duplicate), high
-    if part == "duplicate":
-        return c.duplicate * (1 - c.loss) ** 2, c.duplicate
-    if part == "corrupt":
-        return c.corrupt * (1 - HEADER_FRACTION), c.corrupt
-    if not c.reorder:
-        return 0.0, 1.0 if c.jitter_s > case.figures.gap_s / 2 else 0.0
-    ahead = int(c.delay_s / case.figures.gap_s) if case.figures.gap_s else 1
+        return link.loss * (1 - link.duplicate), high
+    if parameter == "duplicate":
+        return link.duplicate * (1 - link.loss) ** 2, link.duplicate
+    if parameter == "corrupt":
+        return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
+    if not link.reorder:
+        return 0.0, 1.0 if link.jitter_s > case.figures.gap_s / 2 else 0.0
+    packets_in_flight = int(link.delay_s / case.figures.gap_s) if case.figures.gap_s else 1
     # The probability that no earlier packet is queued, so that reordering is invisible.
-    alone = (c.reorder + c.loss * (1 - c.reorder)) ** max(1, ahead)
-    return c.reorder * (1 - alone), 1.0 if c.jitter_s > case.figures.gap_s / 2 else c.reorder
+    invisible = (link.reorder + link.loss * (1 - link.reorder)) ** max(1, packets_in_flight)
+    return link.reorder * (1 - invisible), 1.0 if link.jitter_s > case.figures.gap_s / 2 else link.reorder
 
 
-def _probability(part: str, case: MeasuredPair, level: float) -> Match:
-    count, of = _count(part, case)
-    if of < MIN_PACKETS:
-        return Match(None, f"{of} packets arrived", f"only {of} packets arrived, too few for a measurement")
-    both = case.asked, case.other
-    if part == "reorder" and max(c.delay_s for c in both) < 2 * case.figures.gap_s:
-        return Match(None, f"{count} of {of}", "the delay is too short for packets to be reordered")
-    low, high = confidence_interval(count, of, level)
-    least, most = _range(part, case.asked, case)
-    seen = (
-        f"{100 * count / of:.3g}% of {of} packets (confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
+def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
+    """Check whether the confidence interval of a measured probability overlaps its expected range."""
+    count, total = _count(parameter, case)
+    if total < MIN_PACKETS:
+        return Match(
+            None, f"{total} packets arrived", f"only {total} packets arrived, too few for a measurement"
+        )
+    conditions = case.asked, case.other
+    if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.figures.gap_s:
+        return Match(None, f"{count} of {total}", "the delay is too short for packets to be reordered")
+    low, high = confidence_interval(count, total, level)
+    least, most = _range(parameter, case.asked, case)
+    text = (
+        f"{100 * count / total:.3g}% of {total} packets "
+        f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
     )
-    return Match(low <= most + NOISE_FRACTION and high >= least - NOISE_FRACTION, seen)
+    return Match(low <= most + NOISE_FRACTION and high >= least - NOISE_FRACTION, text)
 
 
 # -- delay and jitter
 
 
 def quantile(c: LinkCondition, q: float) -> float:
-    """Return the ``q`` quantile of the packet delay under a condition, in seconds."""
+    """Return the ``q`` quantile of the packet delay under the link condition ``c``, in seconds."""
+    # Reordered packets skip the delay. The others are uniform within the jitter.
     if q < c.reorder:
         return 0.0
     return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
 
 
 def _time(parameter: str, case: MeasuredPair) -> Match:
+    """Compare the measured increase in delay or jitter over the baseline with the expected increase."""
     stats, base = case.figures, case.base
     if stats.median is None or stats.p90 is None:
         return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
@@ -251,12 +264,12 @@ def _time(parameter: str, case: MeasuredPair) -> Match:
     if parameter == "delay_s":
         measured = stats.median - base.median
         expected, other = (
-            quantile(c, 0.5) - quantile(case.base_condition, 0.5) for c in (case.asked, case.other)
+            quantile(link, 0.5) - quantile(case.base_condition, 0.5) for link in (case.asked, case.other)
         )
         slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.asked.jitter_s / stats.sent**0.5
     else:
         measured = stats.p90 - stats.median - (base.p90 - base.median)
-        expected, other = (_spread(c) - _spread(case.base_condition) for c in (case.asked, case.other))
+        expected, other = (_spread(link) - _spread(case.base_condition) for link in (case.asked, case.other))
         slack = max(DELAY_S, JITTER_SHARE * abs(expected))
     slack += stats.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
@@ -276,14 +289,16 @@ def _time(parameter: str, case: MeasuredPair) -> Match:
     return Match(True, text)
 
 
-def _spread(c: LinkCondition) -> float:
-    return quantile(c, 0.9) - quantile(c, 0.5)
+def _spread(link: LinkCondition) -> float:
+    """Return the expected difference between the p90 and the median delay, in seconds."""
+    return quantile(link, 0.9) - quantile(link, 0.5)
 
 
 # -- rate
 
 
 def _rate(case: MeasuredPair) -> Match:
+    """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit."""
     stats, limit, other_limit = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")

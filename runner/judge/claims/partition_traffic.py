@@ -57,10 +57,10 @@ class PartitionTraffic:
         self._connected_before |= {(a, b) for a, b, _ in self._last}
         self._unix |= {(a, b) for a, b in unix}
         self._together |= {(a, b) for a, b in together}
-        now = {(a, b, str(key)): acked for a, b, key, acked in streams}
-        for key in now.keys() & self._last.keys():
-            (self._moved if now[key] > self._last[key] else self._idle).add(key)
-        self._last = now
+        current = {(a, b, str(key)): acked for a, b, key, acked in streams}
+        for key in current.keys() & self._last.keys():
+            (self._moved if current[key] > self._last[key] else self._idle).add(key)
+        self._last = current
         self._since = at if self._since is None else self._since
         self._until = at
 
@@ -80,7 +80,7 @@ class PartitionTraffic:
         In a shared network namespace, a packet may use any local address. Only a stalled connection shows
         that the partition affects the nodes themselves.
         """
-        unseen = {(a, b) for a, b in self._together if not {(a, b), (b, a)} & self._connected_before}
+        never_connected = {(a, b) for a, b in self._together if not {(a, b), (b, a)} & self._connected_before}
         return [(a, b, UNIX) for a, b in sorted(self._unix)] + [
-            (a, b, SHARED_NAMESPACE) for a, b in sorted(unseen - self._unix)
+            (a, b, SHARED_NAMESPACE) for a, b in sorted(never_connected - self._unix)
         ]

@@ -35,11 +35,11 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     # The heartbeats of a step that is scheduled at run time may begin after the step was due.
     change = index.line.near(interval.start)
     applied = max(interval.start, change.at) if change else interval.start
-    usable = [w for w in pairs if w.passed_before(applied)]
-    excluded = [w for w in pairs if w not in usable]
+    usable = [heartbeats for heartbeats in pairs if heartbeats.passed_before(applied)]
+    excluded = [heartbeats for heartbeats in pairs if heartbeats not in usable]
     evidence: list[Evidence] = []
     if excluded:
-        text = names([w.name for w in excluded], 5)
+        text = names([heartbeats.name for heartbeats in excluded], 5)
         evidence.append(
             Evidence(
                 "excluded node pairs",
@@ -48,65 +48,75 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
                 interval.start,
             )
         )
-    passed = [e for w in usable for e in w.passed(occurrence.name, interval.start, end)]
-    swept, disproved = _scan_evidence(index, occurrence, interval.start, end)
-    moved, streams = traffic_across(index, occurrence, interval.start, end)
-    evidence += passed + disproved + moved
+    leaks = [
+        item for heartbeats in usable for item in heartbeats.passed(occurrence.name, interval.start, end)
+    ]
+    scan_times, scan_leaks = _scan_evidence(index, occurrence, interval.start, end)
+    traffic, saw_connections = traffic_across(index, occurrence, interval.start, end)
+    evidence += leaks + scan_leaks + traffic
     first_cut = _cut_at_once(index, interval, usable)
-    begun = [t for w in first_cut if (t := w.first(False, interval.start, end)) is not None]
-    silent = [w for w in usable if w.state(middle) is False]
+    stop_times = [
+        t for heartbeats in first_cut if (t := heartbeats.first(False, interval.start, end)) is not None
+    ]
+    silent = [heartbeats for heartbeats in usable if heartbeats.state(middle) is False]
     if silent:
         text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
-        evidence.append(Evidence("heartbeats", "none pass", text, min(begun, default=None), not passed))
-    healed, healed_at, left = verify_heal(index, usable, end)
-    if left:
+        evidence.append(Evidence("heartbeats", "none pass", text, min(stop_times, default=None), not leaks))
+    healed, healed_at, heal_problem = verify_heal(index, usable, end)
+    if heal_problem:
         evidence.append(
-            Evidence("heartbeats after the heal", "all pass", left, end, False if healed is False else None)
+            Evidence(
+                "heartbeats after the heal", "all pass", heal_problem, end, False if healed is False else None
+            )
         )
-    if not usable and not swept and not streams:
-        why = (
+    if not usable and not scan_times and not saw_connections:
+        reason = (
             "no heartbeat, reachability scan or connection tested the partition"
             if not pairs
             else "the node pairs were already unreachable before the fault"
         )
-        return ClaimResult(None, healed, evidence=tuple(evidence), why=why, why_left=left)
-    disproof = bool(passed or disproved or moved)
-    unseen = len(silent) < len(usable) and not disproof
-    effective = False if disproof else (None if unseen and not silent and not swept else True)
-    seen = {w.pair for w in (*silent, *excluded)}
-    unproved = "" if swept or disproof else _unmonitored_link(index, occurrence, middle, seen)
-    unproved = (
-        unproved
+        return ClaimResult(None, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
+    is_disproved = bool(leaks or scan_leaks or traffic)
+    some_not_silent = len(silent) < len(usable) and not is_disproved
+    effective = (
+        False if is_disproved else (None if some_not_silent and not silent and not scan_times else True)
+    )
+    observed_pairs = {heartbeats.pair for heartbeats in (*silent, *excluded)}
+    gap = "" if scan_times or is_disproved else _unmonitored_link(index, occurrence, middle, observed_pairs)
+    gap = (
+        gap
         or _never_reachable(index, occurrence, middle, pairs)
         or monitoring_gap(index, interval.start, end)
         or bypass_reason(index, occurrence)
     )
-    if effective and unproved:
+    if effective and gap:
         effective = None
     return ClaimResult(
         effective,
         healed,
-        max(begun, default=None) if begun else (swept[0] if swept else None),
+        max(stop_times, default=None) if stop_times else (scan_times[0] if scan_times else None),
         healed_at,
         tuple(evidence),
-        why=""
-        if effective is not None
-        else unproved or "the partition was too short to verify with heartbeats",
-        why_left=left,
+        why="" if effective is not None else gap or "the partition was too short to verify with heartbeats",
+        why_left=heal_problem,
     )
 
 
 def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
     """Leave out the pairs that only a later part of a gradual fault cuts."""
     change = index.line.near(interval.start) if interval.units is not None else None
-    return [p for p in pairs if change and index.line.is_cut(change.done, *p.pair)] or pairs
+    return [
+        heartbeats for heartbeats in pairs if change and index.line.is_cut(change.done, *heartbeats.pair)
+    ] or pairs
 
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
     """Return the midpoint of the time in which the partition is both applied and observable."""
-    known = min((since for n, since in index.hidden.items() if n in occurrence.touched), default=end)
+    observable_until = min(
+        (since for node, since in index.hidden.items() if node in occurrence.touched), default=end
+    )
     change = index.line.near(interval.start)
-    return (max(interval.start, change.done if change else interval.start) + min(end, known)) / 2
+    return (max(interval.start, change.done if change else interval.start) + min(end, observable_until)) / 2
 
 
 def _pairs(
@@ -114,9 +124,9 @@ def _pairs(
 ) -> list[Heartbeats]:
     """Return the monitored pairs that involve the fault occurrence and are cut in the model."""
     cut = [
-        Heartbeats(index, f"{p[0]}→{p[1]}", p, beats, partial(_is_cut, index, p))
-        for p, beats in index.beats.items()
-        if set(p) & occurrence.touched and index.line.is_cut(middle, *p)
+        Heartbeats(index, f"{pair[0]}→{pair[1]}", pair, beats, partial(_is_cut, index, pair))
+        for pair, beats in index.beats.items()
+        if set(pair) & occurrence.touched and index.line.is_cut(middle, *pair)
     ]
     return cut_by(cut, start, end)
 
@@ -143,11 +153,11 @@ def _never_reachable(index: JournalIndex, occurrence: Occurrence, t: float, pair
     A firewall may block the probes but pass the nodes' traffic, so their silence is no evidence.
     """
     for senders, receivers in _cut_links(index, occurrence, t):
-        watched = [p for p in pairs if p.pair[0] in senders and p.pair[1] in receivers]
-        if watched and not any(p.passed_before(inf) for p in watched):
+        watched = [probe for probe in pairs if probe.pair[0] in senders and probe.pair[1] in receivers]
+        if watched and not any(probe.passed_before(inf) for probe in watched):
             return (
-                f"probes {names([p.name for p in watched], 3)} never passed, even without the partition; "
-                "check that no firewall blocks UDP ports 9 and 19"
+                f"probes {names([probe.name for probe in watched], 3)} never passed, "
+                "even without the partition; check that no firewall blocks UDP ports 9 and 19"
             )
     return ""
 
@@ -157,7 +167,7 @@ def _cut_links(
 ) -> Iterator[tuple[frozenset[str], frozenset[str]]]:
     """Yield the (senders, receivers) blocks that are cut at ``t`` and involve the fault occurrence."""
     cuts = index.line.state(t).get("cuts") or {}
-    blocks = [frozenset(b) for b in cuts.get("blocks", ())]
+    blocks = [frozenset(members) for members in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
         if (blocks[i] | blocks[j]) & occurrence.touched and (i != j or len(blocks[i]) > 1):
             yield blocks[i], blocks[j]
@@ -172,8 +182,8 @@ def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -i
     for event in index.streams:
         inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
         if event.get("trial") == occurrence.name and inside:
-            for a, b, why in event.get("beyond", ()):
-                return f"{a} and {b} {why}"
+            for a, b, reason in event.get("beyond", ()):
+                return f"{a} and {b} {reason}"
     return NAT_UNCHECKED if index.pending_nat_checks.get(occurrence.name) else ""
 
 
@@ -183,14 +193,14 @@ def _scan_evidence(
     """Return the times of usable reachability scans and up to three counterexamples from them."""
     times, counterexamples = [], []
     touched = occurrence.touched
-    order = [n.name for n in index.nodes]
+    order = [node.name for node in index.nodes]
     margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
     for t, reach in index.sweeps:
         if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
             continue
         block = block_of(reach)
         # Nodes that briefly escaped the partition are reported separately.
-        present = [n for n in order if n not in escaped_at(index, t)]
+        present = [node for node in order if node not in escaped_at(index, t)]
         crossing = [
             (a, b)
             for a in present
@@ -200,11 +210,11 @@ def _scan_evidence(
         if not crossing:
             continue
         times.append(t)
-        passed = [
+        leaking = [
             (a, b) for a, b in crossing if a in block and b in block and (block[a], block[b]) not in reach[1]
         ]
-        if passed:
-            text = names([f"{a}→{b}" for a, b in passed], 5)
+        if leaking:
+            text = names([f"{a}→{b}" for a, b in leaking], 5)
             suffix = f"while '{occurrence.name}' should have been active"
             finding = f"at {t - index.start:.2f} s packets passed {text} {suffix}"
             counterexamples.append(

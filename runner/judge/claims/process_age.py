@@ -39,11 +39,13 @@ def verify_new_processes(
 
 def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSample | None:
     """Return the node's first process sample more than the tolerance after ``t``."""
-    return next((s for s in index.looks.get(node, ()) if s.t > t + TOLERANCE_S), None)
+    return next((sample for sample in index.looks.get(node, ()) if sample.t > t + TOLERANCE_S), None)
 
 
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the node exited or was killed in the time range."""
-    exits = (e for e in index.life if e.get("node") == node and e["event"] in ("exited", "down"))
+    exits = (
+        event for event in index.life if event.get("node") == node and event["event"] in ("exited", "down")
+    )
     delay_s = EXIT_REPORT_S if index.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
-    return any(start < float(e["t"]) <= end + delay_s for e in exits)
+    return any(start < float(event["t"]) <= end + delay_s for event in exits)

@@ -36,19 +36,20 @@ def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, In
     """Return the function that verifies one effect of a fault on processes, such as a kill or pause."""
 
     def verify_lasting(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-        return _lasting(index, occurrence, interval, claim)
+        return _verify_lasting(index, occurrence, interval, claim)
 
-    def momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-        return _momentary(index, occurrence, interval, claim)
+    def verify_momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+        return _verify_momentary(index, occurrence, interval, claim)
 
-    return verify_lasting if claim in EXPECTED else momentary
+    return verify_lasting if claim in EXPECTED else verify_momentary
 
 
 def _nodes(occurrence: Occurrence, interval: Interval) -> list[str]:
-    return [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    """Return the targets that the fault acts on in this interval."""
+    return [node for node in occurrence.targets if interval.units is None or node in interval.units]
 
 
-def _find(index: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
+def _first_event(index: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
     """Return the node's first event of this kind in the time range, if any."""
     for event in index.life:
         if event["event"] == kind and event.get("node") == node and start <= float(event["t"]) <= end:
@@ -56,9 +57,10 @@ def _find(index: JournalIndex, kind: str, node: str, start: float, end: float) -
     return None
 
 
-def _lasting(
+def _verify_lasting(
     index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
+    """Verify a kill or pause: the agent reported it in time, the samples agree, and it lasted and healed."""
     end = index.closed if interval.end is None else interval.end
     nodes = _nodes(occurrence, interval)
     evidence: list[Evidence] = []
@@ -67,14 +69,14 @@ def _lasting(
     exited: list[str] = []
     unsampled: list[str] = []
     for node in nodes:
-        event = _find(index, claim, node, interval.start - TOLERANCE_S, end)
+        event = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
         if event is not None:
             times.append(float(event["t"]))
             if _had_exited(index, event, claim):
                 exited.append(node)
-        elif not _already(index, node, claim, interval.start):
+        elif not _was_already_stopped(index, node, claim, interval.start):
             unreported.append(node)
-        late = _late(index, node, claim, interval, event)
+        late = _late_evidence(index, node, claim, interval, event)
         if late is not None:
             evidence.append(late)
         was_sampled, contradiction = _check_samples(
@@ -86,7 +88,9 @@ def _lasting(
             evidence.append(Evidence(f"sampled processes of {node}", EXPECTED[claim], text, t, False))
         elif not was_sampled:
             unsampled.append(node)
-        early_start = _too_early(index, node, claim, times[-1] if event is not None else interval.start, end)
+        early_start = _premature_return(
+            index, node, claim, times[-1] if event is not None else interval.start, end
+        )
         if early_start is not None:
             t = float(early_start["t"])
             summary = (
@@ -114,19 +118,20 @@ def _lasting(
     )
 
 
-def _unverified_reason(claim: ProcessClaim, unseen: list[str], empty: list[str]) -> str:
-    if unseen:
+def _unverified_reason(claim: ProcessClaim, missing: list[str], already_exited: list[str]) -> str:
+    """Describe the nodes whose fault was not reported, or else those that had exited before it."""
+    if missing:
         return (
-            f"the agent did not report that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} {claim}"
+            f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
-    return f"{names(empty)} had no process that could be {VERBS[claim]}" if empty else ""
+    return f"{names(already_exited)} had no process that could be {VERBS[claim]}" if already_exited else ""
 
 
-def _unsampled_reason(blind: list[str]) -> str:
-    return f"the processes of {names(blind)} were not sampled during the fault" if blind else ""
+def _unsampled_reason(unsampled: list[str]) -> str:
+    return f"the processes of {names(unsampled)} were not sampled during the fault" if unsampled else ""
 
 
-def _late(
+def _late_evidence(
     index: JournalIndex, node: str, claim: ProcessClaim, interval: Interval, event: LifeEvent | None
 ) -> Evidence | None:
     """Return evidence that the fault took effect too late, or None.
@@ -160,17 +165,28 @@ def _check_samples(
         == index.line.status(sample.t + TOLERANCE_S, node)
         == claim
     ]
-    suspect = [(t, s) for t, s in samples if s not in allowed or _vanished(index, node, t, s, claim)]
-    suspect = [(t, s) for t, s in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
+    suspect = [
+        (t, state) for t, state in samples if state not in allowed or _vanished(index, node, t, state, claim)
+    ]
+    suspect = [(t, state) for t, state in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
     if claim == "paused":
         suspect = [
-            (t, s) for t, s in suspect if s != "running" or not _woken_by_tracer(index, node, t, samples)
+            (t, state)
+            for t, state in suspect
+            if state != "running" or not _woken_by_tracer(index, node, t, samples)
         ]
     contradiction = next(
-        ((t, s) for t, s in suspect if not _caught(index, node, claim, t, samples, allowed)), None
+        (
+            (t, state)
+            for t, state in suspect
+            if not _was_faulted_again(index, node, claim, t, samples, allowed)
+        ),
+        None,
     )
     was_sampled = any(
-        i.start <= t and (i.end is None or t <= i.end) for i in occurrence.intervals for t, _ in samples
+        interval.start <= t and (interval.end is None or t <= interval.end)
+        for interval in occurrence.intervals
+        for t, _ in samples
     )
     return was_sampled, contradiction
 
@@ -185,10 +201,17 @@ def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tup
         (state.get("clocks") or {}).get(node) for state in index.line.states(t - LATE_S, t + SAMPLE_DELAY_S)
     ]
     changed = any(clock != clocks[0] for clock in clocks)
-    return changed and next((s for at, s in samples if at > t + TOLERANCE_S), "stopped") == "stopped"
+    return (
+        changed
+        and next(
+            (process_state for sampled_at, process_state in samples if sampled_at > t + TOLERANCE_S),
+            "stopped",
+        )
+        == "stopped"
+    )
 
 
-def _caught(
+def _was_faulted_again(
     index: JournalIndex,
     node: str,
     claim: ProcessClaim,
@@ -200,10 +223,11 @@ def _caught(
 
     The agent must have reported it, and the next sample, if any, must agree.
     """
-    report = _find(index, claim, node, t, t + REAPPLY_S)
+    report = _first_event(index, claim, node, t, t + REAPPLY_S)
     return (
         report is not None
-        and next((s for at, s in samples if at > float(report["t"])), allowed[0]) in allowed
+        and next((state for sampled_at, state in samples if sampled_at > float(report["t"])), allowed[0])
+        in allowed
     )
 
 
@@ -211,8 +235,13 @@ def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: Proce
     """Check whether a paused node had no process at ``t`` although no exit was reported."""
     if claim != "paused" or state != "none":
         return False
-    before = [e["event"] for e in index.life if e.get("node") == node and e["t"] <= t + TOLERANCE_S]
-    return next((e for e in reversed(before) if e in ("started", "exited", "down")), "started") == "started"
+    earlier_kinds = [
+        event["event"] for event in index.life if event.get("node") == node and event["t"] <= t + TOLERANCE_S
+    ]
+    return (
+        next((kind for kind in reversed(earlier_kinds) if kind in ("started", "exited", "down")), "started")
+        == "started"
+    )
 
 
 def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> bool:
@@ -222,27 +251,34 @@ def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> b
     """
     if event.get("gone" if claim == "down" else "pids"):
         return False
-    before = [e for e in index.life if e.get("node") == event.get("node") and e["t"] <= event["t"]]
-    last = next((e for e in reversed(before) if e["event"] in ("started", "exited")), None)
+    earlier_events = [
+        earlier
+        for earlier in index.life
+        if earlier.get("node") == event.get("node") and earlier["t"] <= event["t"]
+    ]
+    last = next(
+        (earlier for earlier in reversed(earlier_events) if earlier["event"] in ("started", "exited")), None
+    )
     return last is not None and last["event"] == "exited" and last.get("expected") is False
 
 
-def _already(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
+def _was_already_stopped(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
     """Check whether another fault had already put the node in this state or taken it down."""
     status = index.line.status(start - 0.01, node)
     return status == claim or status == "down"
 
 
-def _too_early(
+def _premature_return(
     index: JournalIndex, node: str, claim: ProcessClaim, start: float, end: float
 ) -> LifeEvent | None:
+    """Return the event with which a node ran again while it should still have been down or paused."""
     if claim == "down":
-        event = _find(index, "started", node, start + 1e-3, end - TOLERANCE_S)
+        event = _first_event(index, "started", node, start + 1e-3, end - TOLERANCE_S)
         # Tolerate a supervisor's respawn that the agent immediately killed and reported as down.
-        if event and _find(index, "down", node, float(event["t"]), float(event["t"]) + TOLERANCE_S):
+        if event and _first_event(index, "down", node, float(event["t"]), float(event["t"]) + TOLERANCE_S):
             return None
         return event
-    event = _find(index, "resumed", node, start + 1e-3, end - TOLERANCE_S)
+    event = _first_event(index, "resumed", node, start + 1e-3, end - TOLERANCE_S)
     return None if event and index.line.status(float(event["t"]), node) == "down" else event
 
 
@@ -254,23 +290,24 @@ def _verify_heal(
     Without later samples, the agent's report is accepted. A node that another fault keeps down or paused is
     checked once that fault ends.
     """
-    due = {n: _free_from(index, n, end) for n in nodes}
+    due = {node: _free_from(index, node, end) for node in nodes}
     if not nodes or None in due.values():
         return None, None, "another fault keeps the targets down or paused"
     times = {
-        n: _resumed_at(index, n, claim, end, float(t or end)) or _restored_early(index, n, claim, start, t)
-        for n, t in due.items()
+        node: _resumed_at(index, node, claim, end, float(t or end))
+        or _restored_early(index, node, claim, start, t)
+        for node, t in due.items()
     }
-    missing = [n for n, t in times.items() if t is None]
+    missing = [node for node, t in times.items() if t is None]
     for node, t in times.items():
         if t is not None and (reason := _heal_contradiction(index, node, claim, start, t)):
             return False, None, f"{node} was reported to run again, but {reason}"
     if not missing:
-        on_time = [t for n, t in times.items() if t is not None and due[n] == end]
+        on_time = [t for node, t in times.items() if t is not None and due[node] == end]
         return True, max(on_time or [t for t in times.values() if t is not None]), ""
     verb = "started again" if claim == "down" else "resumed"
     problem = f"{names(missing)} {'was' if len(missing) == 1 else 'were'} not {verb}"
-    if index.observed_until - max(float(due[n] or end) for n in missing) < 2.0:
+    if index.observed_until - max(float(due[node] or end) for node in missing) < 2.0:
         return None, None, problem
     return False, None, problem
 
@@ -291,8 +328,8 @@ def _free_from(index: JournalIndex, node: str, end: float) -> float | None:
     """Return the first time from ``end`` on at which the model has the node running, or None."""
     if index.line.status(end + TOLERANCE_S, node) == "running":
         return end
-    later = (c for c in index.line.changes if c.at > end + TOLERANCE_S)
-    return next((c.at for c in later if node not in c.state.get("status", {})), None)
+    later = (change for change in index.line.changes if change.at > end + TOLERANCE_S)
+    return next((change.at for change in later if node not in change.state.get("status", {})), None)
 
 
 def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float, due: float) -> float | None:
@@ -301,8 +338,8 @@ def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float,
     An overlapping fault may end with a different event (``started`` or ``resumed``) than this fault.
     """
     kinds: tuple[str, ...] = ("started",) if claim == "down" and due == end else ("started", "resumed")
-    events = [_find(index, kind, node, due - TOLERANCE_S, index.last_t) for kind in kinds]
-    return min((float(e["t"]) for e in events if e is not None), default=None)
+    events = [_first_event(index, kind, node, due - TOLERANCE_S, index.last_t) for kind in kinds]
+    return min((float(event["t"]) for event in events if event is not None), default=None)
 
 
 def _restored_early(
@@ -320,15 +357,18 @@ def _restored_early(
 
 def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
     """Return the time by which a start must be reported. Replacing the container does not count."""
-    events = [e for e in index.replacements if e["node"] == node and e["t"] >= due - TOLERANCE_S]
+    events = [
+        event for event in index.replacements if event["node"] == node and event["t"] >= due - TOLERANCE_S
+    ]
     if events and events[0]["t"] <= due + RESTART_S:
-        due = next((e["t"] for e in events if e["done"]), due)
+        due = next((event["t"] for event in events if event["done"]), due)
     return due + RESTART_S
 
 
-def _momentary(
+def _verify_momentary(
     index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
+    """Verify a restart or start: the agent reported it, and the samples show only new processes."""
     start, nodes = interval.start - TOLERANCE_S, _nodes(occurrence, interval)
     times: list[float] = []
     missing: list[str] = []
@@ -337,9 +377,13 @@ def _momentary(
     for node in nodes:
         t: Any = start
         if claim == "restarted":
-            exited = _find(index, "exited", node, start, interval.start + RESTART_S)
+            exited = _first_event(index, "exited", node, start, interval.start + RESTART_S)
             t = float(exited["t"]) if exited else None
-        started = _find(index, "started", node, t, _start_deadline(index, node, t)) if t is not None else None
+        started = (
+            _first_event(index, "started", node, t, _start_deadline(index, node, t))
+            if t is not None
+            else None
+        )
         if started is None:
             missing.append(node)
             continue
@@ -359,11 +403,20 @@ def _momentary(
         reason = overlap or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
-    verified = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)
-    at = max(times, default=None)
+    verified = (
+        False if any(item.agrees is False for item in evidence) else (None if missing or unknown else True)
+    )
+    last_start = max(times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
     return ClaimResult(
-        verified, verified or None, at, at, tuple(evidence), reason, reason, REMEDY if overlap else ""
+        verified,
+        verified or None,
+        last_start,
+        last_start,
+        tuple(evidence),
+        reason,
+        reason,
+        REMEDY if overlap else "",
     )
 
 
@@ -380,8 +433,11 @@ class ProcessMeasurement(Measurement):
                 )
 
     def _sample(self, nodes: list[str]) -> None:
-        seen = self._run.fleet.request("processes", eye=True, nodes=nodes)
-        emit(self._run.write, ProcessesEvent, nodes=seen["nodes"], at=self._run.journalled(seen["at"]))
+        """Request the state of the nodes' processes, and journal it."""
+        response = self._run.fleet.request("processes", eye=True, nodes=nodes)
+        emit(
+            self._run.write, ProcessesEvent, nodes=response["nodes"], at=self._run.journalled(response["at"])
+        )
 
 
 CLAIMS = (

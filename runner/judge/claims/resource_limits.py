@@ -62,7 +62,7 @@ SPEED_S = 1.3
 def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the resource limits in one interval of a fault occurrence."""
     end = index.closed if interval.end is None else interval.end
-    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     evidence: list[Evidence] = []
     reasons: list[str] = []
     results: list[bool | None] = []
@@ -73,7 +73,9 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
         for kind, limit in _limits(index, node, interval.start, end):
             samples = _samples(index, node, since, until)
             if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
-                samples = [s for s in samples if index.line.status(float(s["at"]), node) != "down"]
+                samples = [
+                    sample for sample in samples if index.line.status(float(sample["at"]), node) != "down"
+                ]
             if kind == "disk_bytes_s":
                 agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
             else:
@@ -108,31 +110,33 @@ def _limits(index: JournalIndex, node: str, start: float, end: float) -> Iterato
     during = index.line.state((start + end) / 2).get("limits", {}).get(node, {})
     before = index.line.state(start - 0.01).get("limits", {}).get(node, {})
     after = index.line.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
-    changed = [p for p in during if during[p] != before.get(p) or during[p] != after.get(p)]
-    yield from ((p, during[p]) for p in changed or during)
+    changed = [kind for kind in during if during[kind] != before.get(kind) or during[kind] != after.get(kind)]
+    yield from ((kind, during[kind]) for kind in changed or during)
 
 
 def _samples(index: JournalIndex, node: str, start: float, end: float) -> list[UsageSample]:
-    samples = (e["nodes"].get(node) for e in index.usages)
-    return [s for s in samples if s and start <= float(s["at"]) <= end]
+    """Return the node's usage samples in the time range."""
+    samples = (event["nodes"].get(node) for event in index.usages)
+    return [sample for sample in samples if sample and start <= float(sample["at"]) <= end]
 
 
-def _describe_limit(part: str, limit: Any) -> str:
-    if part == "cpu":
+def _describe_limit(kind: str, limit: Any) -> str:
+    if kind == "cpu":
         return f"at most {format_percent(limit)} of a core"
-    if part == "disk_full":
+    if kind == "disk_full":
         return "full"
-    return f"at most {format_bytes(limit)}{'/s' if part == 'disk_bytes_s' else ''}"
+    return f"at most {format_bytes(limit)}{'/s' if kind == 'disk_bytes_s' else ''}"
 
 
 # -- during the fault
 
 
 def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
+    """Verify a CPU quota: usage stayed within it, and the node was throttled."""
     usage = list(_cpu_usage(samples))
     if not usage:
         return None, "not measured", "CPU usage was not measured"
-    peak, throttled_s = max(s for s, _ in usage), sum(t for _, t in usage)
+    peak, throttled_s = max(cores for cores, _ in usage), sum(seconds for _, seconds in usage)
     if problem := _unlimited(samples, "cpu_limit"):
         return False, problem, ""
     finding = f"used {format_percent(round(peak, 4))} of a core and was throttled for {throttled_s:.2f} s"
@@ -156,24 +160,30 @@ def _unlimited(samples: Sequence[UsageSample], resource: str) -> str:
 
 def _cpu_usage(samples: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
     """Yield (cores used, seconds throttled) between consecutive samples."""
-    for a, b in pairwise(samples):
-        elapsed_s, cpu_s = float(b["at"]) - float(a["at"]), float(b["cpu_s"]) - float(a["cpu_s"])
-        if elapsed_s >= MIN_SAMPLE_GAP_S and cpu_s >= 0 and a.get("cpu_of") == b.get("cpu_of"):
-            throttled_s = float(b.get("cpu_throttled_s") or 0.0) - float(a.get("cpu_throttled_s") or 0.0)
+    for earlier, later in pairwise(samples):
+        elapsed_s, cpu_s = (
+            float(later["at"]) - float(earlier["at"]),
+            float(later["cpu_s"]) - float(earlier["cpu_s"]),
+        )
+        if elapsed_s >= MIN_SAMPLE_GAP_S and cpu_s >= 0 and earlier.get("cpu_of") == later.get("cpu_of"):
+            throttled_s = float(later.get("cpu_throttled_s") or 0.0) - float(
+                earlier.get("cpu_throttled_s") or 0.0
+            )
             yield cpu_s / elapsed_s, max(0.0, throttled_s)
 
 
 def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
+    """Verify a memory limit: usage stayed within it, and the cgroup reports or enforced it."""
     if not samples:
         return None, "not measured", "memory usage was not measured"
     if problem := _unlimited(samples, "memory_limit"):
         return False, problem, ""
-    peak = max(int(s.get("memory") or 0) for s in samples)
-    limits = [int(s["memory_limit"]) for s in samples if s.get("memory_limit") is not None]
-    failures = max(int(s.get("memory_failures") or 0) for s in samples)
+    peak = max(int(sample.get("memory") or 0) for sample in samples)
+    limits = [int(sample["memory_limit"]) for sample in samples if sample.get("memory_limit") is not None]
+    failures = max(int(sample.get("memory_failures") or 0) for sample in samples)
     finding = f"used {format_bytes(peak)}" + (f" of {format_bytes(limits[-1])}" if limits else "")
     finding += f", and hit the memory limit {failures} times" if failures else ""
-    if peak > limit * MEMORY_SLACK or any(n > limit * MEMORY_SLACK for n in limits):
+    if peak > limit * MEMORY_SLACK or any(reported > limit * MEMORY_SLACK for reported in limits):
         return False, finding, ""
     if limits or failures:
         return True, finding, ""
@@ -181,12 +191,15 @@ def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
 
 
 def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
-    attempts = [s["disk"] for s in samples if s.get("disk")]
+    """Verify a full disk: every test write failed with ENOSPC."""
+    attempts = [sample["disk"] for sample in samples if sample.get("disk")]
     if not attempts:
         return None, "not measured", "no test write to the data folder was attempted"
-    if any(d.get("written") for d in attempts):
+    if any(attempt.get("written") for attempt in attempts):
         return False, "a test write to the data folder succeeded", ""
-    other_errors = [str(d.get("why")) for d in attempts if ENOSPC_TEXT not in str(d.get("why")).lower()]
+    other_errors = [
+        str(attempt.get("why")) for attempt in attempts if ENOSPC_TEXT not in str(attempt.get("why")).lower()
+    ]
     if other_errors:
         return (
             None,
@@ -196,8 +209,8 @@ def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
     return True, str(attempts[-1]["why"]), ""
 
 
-def _disk_rate(samples: Sequence[UsageSample], limit: int, free: Sequence[UsageSample]) -> CheckResult:
-    """Verify a disk throughput limit against ``free``, the samples taken without a limit."""
+def _disk_rate(samples: Sequence[UsageSample], limit: int, unthrottled: Sequence[UsageSample]) -> CheckResult:
+    """Verify a disk throughput limit: the disk kept to it, and is clearly faster without it."""
     speeds, detail = _speeds(samples, "accepts_bytes_s")
     # An upper bound is informative only if it is within the limit.
     speeds += [bound for bound in _speeds(samples, "most_bytes_s")[0] if bound <= limit * SLACK]
@@ -208,31 +221,31 @@ def _disk_rate(samples: Sequence[UsageSample], limit: int, free: Sequence[UsageS
         return False, finding, ""
     if detail := _unlimited(samples, "disk_limit"):
         return False, f"{finding}, but {detail}", ""
-    others, detail = _speeds(free, "bytes_s")
-    if not others:
+    baseline, detail = _speeds(unthrottled, "bytes_s")
+    if not baseline:
         return None, finding, f"disk throughput without the limit was not measured{detail}"
-    finding += f", without the limit {format_bytes(max(others))}/s"
-    if max(others) < limit * MIN_SPEEDUP:
+    finding += f", without the limit {format_bytes(max(baseline))}/s"
+    if max(baseline) < limit * MIN_SPEEDUP:
         return (
             None,
             finding,
-            f"the disk reaches only {format_bytes(max(others))}/s without the limit, too close to the limit "
-            f"of {format_bytes(limit)}/s to verify it; lower 'disk'",
+            f"the disk reaches only {format_bytes(max(baseline))}/s without the limit, "
+            f"too close to the limit of {format_bytes(limit)}/s to verify it; lower 'disk'",
         )
     return True, finding, ""
 
 
-def _speeds(samples: Sequence[UsageSample], of: str) -> tuple[list[int], str]:
+def _speeds(samples: Sequence[UsageSample], key: str) -> tuple[list[int], str]:
     """Return the measured rates in bytes/s and a message suffix with the last error, if any."""
     disks = [sample.get("disk") or {} for sample in samples]
-    errors = [str(d["why"]) for d in disks if d.get("why")]
-    return [int(d[of]) for d in disks if d.get(of)], f": {errors[-1]}" if errors else ""
+    errors = [str(disk["why"]) for disk in disks if disk.get("why")]
+    return [int(disk[key]) for disk in disks if disk.get(key)], f": {errors[-1]}" if errors else ""
 
 
 def _unthrottled_samples(index: JournalIndex, node: str) -> list[UsageSample]:
     """Return the node's samples taken while the model had no disk throughput limit on it."""
     samples = _samples(index, node, 0.0, float("inf"))
-    return [s for s in samples if not _limit(index, float(s["at"]), node, "disk_bytes_s")]
+    return [sample for sample in samples if not _limit(index, float(sample["at"]), node, "disk_bytes_s")]
 
 
 def _limit(index: JournalIndex, t: float, node: str, kind: str) -> Any:
@@ -262,7 +275,9 @@ def _verify_heal(
         return None, f"the resource usage of {node} was not measured after the heal"
     if kind == "disk_bytes_s":
         # Require a smaller speedup while another fault still throttles the disk.
-        agrees, finding = _free_rate(samples, limit, limit * (MIN_SPEEDUP if remaining is None else SLACK))
+        agrees, finding = _disk_rate_restored(
+            samples, limit, limit * (MIN_SPEEDUP if remaining is None else SLACK)
+        )
     else:
         agrees, finding = _HEAL_CHECKS[kind](samples, limit)
     evidence.append(
@@ -271,34 +286,37 @@ def _verify_heal(
     return agrees, "" if agrees else f"{node}'s {LABELS[kind]} after the heal: {finding}"
 
 
-def _free_cpu(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
+def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
+    """Check that a CPU quota is gone: by the cgroup's setting if it is reported, else by the usage."""
     limits = [sample["cpu_limit"] for sample in samples if "cpu_limit" in sample]
     if limits:
         return limits[-1] is None or limits[-1] > quota, f"limit {limits[-1]}" if limits[-1] else "no limit"
     usage = list(_cpu_usage(samples))
-    if any(s > quota * SLACK for s, _ in usage):
-        return True, f"used {format_percent(round(max(s for s, _ in usage), 4))} of a core"
+    if any(cores > quota * SLACK for cores, _ in usage):
+        return True, f"used {format_percent(round(max(cores for cores, _ in usage), 4))} of a core"
     if samples[-1].get("cpu_of") == "processes":
         return True, "no longer in a limiting cgroup"
-    if any(t > 0 for _, t in usage):
+    if any(throttled_s > 0 for _, throttled_s in usage):
         return False, "still throttled"
     return None, "no evidence that the limit was removed"
 
 
-def _free_memory(samples: Sequence[UsageSample], limit: int) -> tuple[bool | None, str]:
-    limits = [s["memory_limit"] for s in samples if "memory_limit" in s]
+def _memory_restored(samples: Sequence[UsageSample], limit: int) -> tuple[bool | None, str]:
+    """Check that a memory limit is gone: by the cgroup's setting if it is reported, else by the usage."""
+    limits = [sample["memory_limit"] for sample in samples if "memory_limit" in sample]
     if limits:
-        return limits[-1] is None or limits[-1] > limit, f"limit {format_bytes(limits[-1])}" if limits[
-            -1
-        ] else "no limit"
-    peak = max(int(s.get("memory") or 0) for s in samples)
+        last_limit = limits[-1]
+        finding = f"limit {format_bytes(last_limit)}" if last_limit else "no limit"
+        return last_limit is None or last_limit > limit, finding
+    peak = max(int(sample.get("memory") or 0) for sample in samples)
     if peak > limit * MEMORY_SLACK or samples[-1].get("memory_peak") is None:
         return True, f"uses {format_bytes(peak)}, with no cgroup limit"
     return None, "no evidence that the limit was removed"
 
 
-def _free_disk(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None, str]:
-    attempts = [s["disk"] for s in samples if s.get("disk")]
+def _disk_space_restored(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None, str]:
+    """Check that the disk is no longer full, by the last test write."""
+    attempts = [sample["disk"] for sample in samples if sample.get("disk")]
     if not attempts:
         return None, "no test write was attempted"
     last = attempts[-1]
@@ -307,8 +325,11 @@ def _free_disk(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None
     return (False if ENOSPC_TEXT in str(last.get("why")).lower() else None), str(last.get("why"))
 
 
-def _free_rate(samples: Sequence[UsageSample], limit: int, minimum: float) -> tuple[bool | None, str]:
-    limits = [s["disk_limit"] for s in samples if "disk_limit" in s]
+def _disk_rate_restored(
+    samples: Sequence[UsageSample], limit: int, minimum: float
+) -> tuple[bool | None, str]:
+    """Check that a disk throughput limit is gone: the disk must be faster than ``minimum`` bytes/s."""
+    limits = [sample["disk_limit"] for sample in samples if "disk_limit" in sample]
     if limits and limits[-1] is not None and limits[-1] <= limit:
         return False, f"limit {format_bytes(limits[-1])}/s"
     speeds, detail = _speeds(samples, "bytes_s")
@@ -324,9 +345,9 @@ def _free_rate(samples: Sequence[UsageSample], limit: int, minimum: float) -> tu
 
 
 _HEAL_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], tuple[bool | None, str]]] = {
-    "cpu": _free_cpu,
-    "memory": _free_memory,
-    "disk_full": _free_disk,
+    "cpu": _cpu_restored,
+    "memory": _memory_restored,
+    "disk_full": _disk_space_restored,
 }
 
 
@@ -337,13 +358,13 @@ class UsageMeasurement(Measurement):
 
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
-        self._on: dict[str, Mapping[str, ResourceLimits]] = {}
+        self._limits_by_occurrence: dict[str, Mapping[str, ResourceLimits]] = {}
         """Limits by node, for each occurrence that is active or awaits its heal check."""
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:
-            self._on.pop(occurrence, None)
+            self._limits_by_occurrence.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Sample the baseline usage of the nodes that will be limited."""
@@ -360,23 +381,24 @@ class UsageMeasurement(Measurement):
             if "starved" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):
-                self._on[occurrence.name] = own_effect(
+                self._limits_by_occurrence[occurrence.name] = own_effect(
                     occurrence, self._run.names, phase.change.at_s
                 ).on_nodes(ResourceLimits)
-                self._during(occurrence.name, phase)
-            elif occurrence.name in self._on:
-                limits = self._on[occurrence.name]
+                self._schedule_during(occurrence.name, phase)
+            elif occurrence.name in self._limits_by_occurrence:
+                limits = self._limits_by_occurrence[occurrence.name]
                 for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_SAMPLE_S):
                     self._run.at(at, partial(self._sample, limits, occurrence.name))
 
-    def _during(self, occurrence: str, phase: Phase) -> None:
-        limits, first = self._on[occurrence], phase.now_s + SETTLE_S
+    def _schedule_during(self, occurrence: str, phase: Phase) -> None:
+        """Schedule samples at both ends of a phase, with a disk speed test wherever one fits."""
+        limits, first = self._limits_by_occurrence[occurrence], phase.now_s + SETTLE_S
         last = (
             phase.now_s + OPEN_PHASE_SAMPLE_S if phase.until_s is None else phase.until_s - USE_BEFORE_END_S
         )
-        slow = any(one.disk_bytes_s for one in limits.values())
-        timed = slow and last - first >= SPEED_S
-        if slow and not timed:
+        limits_disk_rate = any(node_limits.disk_bytes_s for node_limits in limits.values())
+        timed = limits_disk_rate and last - first >= SPEED_S
+        if limits_disk_rate and not timed:
             self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
         self._run.at(first, partial(self._sample, limits, timed=timed))
         if timed and last - first >= 2 * SPEED_S:
@@ -389,13 +411,18 @@ class UsageMeasurement(Measurement):
 
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
-        self._on.pop(ended, None)
-        speeds = {n: one.disk_bytes_s for n, one in limits.items() if timed and one.disk_bytes_s}
+        self._limits_by_occurrence.pop(ended, None)
+        speeds = {
+            node: node_limits.disk_bytes_s
+            for node, node_limits in limits.items()
+            if timed and node_limits.disk_bytes_s
+        }
         self._run.ask("usage", self._record, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
 
     def _record(self, reply: Mapping[str, Any]) -> None:
-        moved = {n: {**u, "at": self._run.journalled(u["at"])} for n, u in reply.items()}
-        emit(self._run.write, UsageCheckEvent, nodes=moved)
+        """Journal the usage samples, with their times converted to the run clock."""
+        samples = {node: {**usage, "at": self._run.journalled(usage["at"])} for node, usage in reply.items()}
+        emit(self._run.write, UsageCheckEvent, nodes=samples)
 
 
 CLAIMS = (

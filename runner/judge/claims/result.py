@@ -33,10 +33,10 @@ class ClaimResult:
 
 
 def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, str]:
-    """Combine (healed, reason) pairs by three-valued conjunction."""
-    answers = [gone for gone, _ in lefts]
-    healed = False if False in answers else (True if answers and None not in answers else None)
-    return healed, next((why for gone, why in lefts if gone is healed), "")
+    """Combine (healed, reason) pairs by three-valued conjunction, keeping the first deciding reason."""
+    results = [is_healed for is_healed, _ in lefts]
+    healed = False if False in results else (True if results and None not in results else None)
+    return healed, next((reason for is_healed, reason in lefts if is_healed is healed), "")
 
 
 def as_commanded(index: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:

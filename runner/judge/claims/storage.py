@@ -28,28 +28,33 @@ _WHILE_DOWN = {
 
 
 def _targets(occurrence: Occurrence, interval: Interval) -> list[str]:
-    return [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    return [node for node in occurrence.targets if interval.units is None or node in interval.units]
 
 
 def _events(index: JournalIndex, kind: str, node: str, start: float, end: float) -> list[StorageEvent]:
-    return [e for e in index.storage if (e["what"], e["node"]) == (kind, node) and start <= e["t"] <= end]
+    """Return the node's storage events of one kind in the time range."""
+    return [
+        event
+        for event in index.storage
+        if (event["what"], event["node"]) == (kind, node) and start <= event["t"] <= end
+    ]
 
 
 def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent: str) -> ClaimResult:
     """Require at least one event from each node, and that all events are verified."""
     evidence = tuple(
-        Evidence(f"disk of {node}", expected, e["why"], float(e["t"]), e["verified"])
+        Evidence(f"disk of {node}", expected, event["why"], float(event["t"]), event["verified"])
         for node, events in by_node.items()
-        for e in events
+        for event in events
     )
     gaps = [f"disk of {node}: {absent}" for node, events in by_node.items() if not events]
-    gaps += [f"{e.what}: {e.seen}" for e in evidence if e.agrees is None]
-    effective = False if any(e.agrees is False for e in evidence) else (None if gaps else True)
+    gaps += [f"{item.what}: {item.seen}" for item in evidence if item.agrees is None]
+    effective = False if any(item.agrees is False for item in evidence) else (None if gaps else True)
     return ClaimResult(effective, None, evidence=evidence, why=gaps[0] if gaps else "")
 
 
 def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
-    return [float(e["t"]) for e in index.life if e["event"] == kind and e["node"] == node]
+    return [float(event["t"]) for event in index.life if event["event"] == kind and event["node"] == node]
 
 
 def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
@@ -65,7 +70,8 @@ def _prove_operation(
 ) -> ClaimResult:
     """Verify a disk operation. It leaves nothing to heal; the ``down`` claim verifies the restart."""
     events = {
-        n: _events(index, kind, n, *_downtime(index, n, interval)) for n in _targets(occurrence, interval)
+        node: _events(index, kind, node, *_downtime(index, node, interval))
+        for node in _targets(occurrence, interval)
     }
     return replace(_result(events, _WHILE_DOWN[kind], "the agent reported no outcome"), healed=True)
 
@@ -82,11 +88,13 @@ def _while_armed(
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that a rule affected a call on every target, and that it was removed."""
-    armed = {n: _while_armed(index, kind, n, interval) for n in _targets(occurrence, interval)}
-    missed = next((end["why"] for hits, end in armed.values() if end and not hits), "no call was reported")
-    absent = f"the fault was not triggered ({missed}); check the pattern and 'nth', or lengthen the step"
-    result = _result({n: hits for n, (hits, _) in armed.items()}, "the fault is triggered", absent)
-    removed = [float(end["t"]) for _, end in armed.values() if end]
+    armed = {node: _while_armed(index, kind, node, interval) for node in _targets(occurrence, interval)}
+    miss_reason = next(
+        (removal["why"] for hits, removal in armed.values() if removal and not hits), "no call was reported"
+    )
+    absent = f"the fault was not triggered ({miss_reason}); check the pattern and 'nth', or lengthen the step"
+    result = _result({node: hits for node, (hits, _) in armed.items()}, "the fault is triggered", absent)
+    removed = [float(removal["t"]) for _, removal in armed.values() if removal]
     result = replace(result, healed=True if len(removed) == len(armed) else None)
     return as_commanded(index, interval, index.closed if interval.end is None else interval.end, result)
 
@@ -118,7 +126,10 @@ def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval
 
 def _prove_crash_power_loss(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that every crash was followed by a power loss."""
-    events = {n: _events(index, "power_loss", n, a, b) for n, a, b in _crashes(index, occurrence, interval)}
+    events = {
+        node: _events(index, "power_loss", node, crashed, restarted)
+        for node, crashed, restarted in _crashes(index, occurrence, interval)
+    }
     return replace(_result(events, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
 
 
@@ -134,7 +145,7 @@ def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: In
     healed, why_left = all_healed([(result.healed, result.why_left) for result in results])
     return replace(
         worst,
-        evidence=tuple(e for result in results for e in result.evidence),
+        evidence=tuple(item for result in results for item in result.evidence),
         healed=healed,
         healed_at=max(result.healed_at or -inf for result in results) if healed else None,
         why_left=why_left,

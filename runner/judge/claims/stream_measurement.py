@@ -78,32 +78,40 @@ class StreamMeasurement(Measurement):
         return cut
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
+        """Schedule a series of connection samples, from the start of the phase until ``end_s``."""
         times = sample_times(phase.now_s + SETTLE_S, end_s)
-        ends = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
+        phase_end = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
-        sample = partial(self._sample, cut, PartitionTraffic(), nat, ends)
+        sample = partial(self._sample, cut, PartitionTraffic(), nat, phase_end)
         for i, at_s in enumerate(times):
             udp = i > 0 or len(times) == 2  # on a slow link, datagrams are still in flight at first
             self._run.look(at_s, partial(sample, udp=udp, last=at_s == times[-1]))
 
     def _sample(
-        self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic, ends: float, *, udp: bool, last: bool
+        self,
+        cut: _Cut,
+        traffic: PartitionTraffic,
+        nat: NatTraffic,
+        phase_end: float,
+        *,
+        udp: bool,
+        last: bool,
     ) -> None:
         """Sample the connections across a partition. Journal the traffic after the last sample."""
         if self._is_forgotten(cut):
             return
-        seen, is_complete = self._request(cut)
-        at = self._run.journalled(seen["at"])
+        response, is_complete = self._request(cut)
+        at = self._run.journalled(response["at"])
         # A reading that outlasts the phase may include traffic from after the heal.
-        is_active = at + max(seen.get("took_s", [0.0])) < ends
+        is_active = at + max(response.get("took_s", [0.0])) < phase_end
         if is_active or traffic.is_empty:
             streams = [
-                *seen["streams"],
-                *seen.get("relayed", ()),
-                *(seen.get("datagrams", ()) if udp else ()),
+                *response["streams"],
+                *response.get("relayed", ()),
+                *(response.get("datagrams", ()) if udp else ()),
             ]
-            traffic.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
-        nat.record(seen, is_active=is_active, is_complete=is_complete)
+            traffic.record(at, streams, response.get("unix", ()), response.get("together", ()))
+        nat.record(response, is_active=is_active, is_complete=is_complete)
         if last:
             self._journal(cut, traffic, nat)
 
@@ -115,11 +123,11 @@ class StreamMeasurement(Measurement):
         if not cut.needs_nat_check or self._is_forgotten(cut):
             return
         cut.has_late_samples = False  # if the samples fail, the next phase repeats them
-        seen, is_complete = self._request(cut)
-        nat.record(seen, is_active=False, is_complete=is_complete)
+        response, is_complete = self._request(cut)
+        nat.record(response, is_active=False, is_complete=is_complete)
         if last:
             traffic = PartitionTraffic()
-            traffic.record(self._run.journalled(seen["at"]), ())
+            traffic.record(self._run.journalled(response["at"]), ())
             self._journal(cut, traffic, nat)
         else:
             cut.has_late_samples = True
@@ -132,6 +140,7 @@ class StreamMeasurement(Measurement):
         return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.unreachable
 
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
+        """Journal the sampled traffic, and the end of the NAT check if it had enough samples."""
         emit(self._run.write, StreamsEvent, trial=cut.occurrence, **traffic.journal_fields(nat.bypasses()))
         if cut.needs_nat_check and nat.has_enough_samples:
             cut.needs_nat_check = False

@@ -23,28 +23,36 @@ GRACE_S = 2.0
 def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the versions in one interval of a fault occurrence."""
     start, end = interval.start, index.closed if interval.end is None else interval.end
-    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     change = index.line.near(start)
     state = change.state if change is not None else index.line.state(start + TOLERANCE_S)
-    versions = {n: str(v) for n, v in state.get("versions", {}).items() if n in nodes}
-    down = [n for n in nodes if _is_down(index, n, start, end)]
-    starts = {n: _since(index, n, versions[n], start, end) for n in nodes if n in versions and n not in down}
-    overlaps = {n: overtaken_upgrade(index, n, versions[n], (start, end), t) for n, t in starts.items()}
-    upgraded = {n: t for n, t in starts.items() if t is not None and not overlaps[n]}
+    versions = {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
+    down = [node for node in nodes if _is_down(index, node, start, end)]
+    starts = {
+        node: _running_version_since(index, node, versions[node], start, end)
+        for node in nodes
+        if node in versions and node not in down
+    }
+    overlaps = {
+        node: overtaken_upgrade(index, node, versions[node], (start, end), t) for node, t in starts.items()
+    }
+    upgraded = {node: t for node, t in starts.items() if t is not None and not overlaps[node]}
     refutations = [
-        e for n, t in upgraded.items() for e in _wrong_starts(index, occurrence, n, versions[n], (t, end))
+        item
+        for node, t in upgraded.items()
+        for item in _wrong_starts(index, occurrence, node, versions[node], (t, end))
     ]
-    unreported = [n for n in nodes if n not in upgraded and not (upgraded and n in down)]
-    checks = {n: verify_new_processes(index, n, start, t) for n, t in upgraded.items() if t > start}
+    unreported = [node for node in nodes if node not in upgraded and not (upgraded and node in down)]
+    checks = {node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start}
     refutations += [
-        _stale_process(n, upgraded[n], occurrence, reason)
-        for n, (agrees, reason) in checks.items()
+        _stale_process(node, upgraded[node], occurrence, reason)
+        for node, (agrees, reason) in checks.items()
         if agrees is False
     ]
     refutations += [
-        e
-        for n, t in upgraded.items()
-        for e in _unreported_processes(index, occurrence, n, (max(t, start), end))
+        item
+        for node, t in upgraded.items()
+        for item in _unreported_processes(index, occurrence, node, (max(t, start), end))
     ]
     gaps = [reason for agrees, reason in checks.values() if agrees is None]
     evidence = list(refutations)
@@ -52,9 +60,9 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         expected = ", ".join(sorted(set(versions.values())))
         text = f"{names(list(upgraded), 6)}: started as {expected}"
         evidence.append(Evidence("programs", expected, text, max(upgraded.values()), True))
-        evidence += _reported(index, versions, upgraded, start, end)
+        evidence += _self_reported_versions(index, versions, upgraded, start, end)
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
-    disproved = any(e.agrees is False for e in evidence)
+    disproved = any(item.agrees is False for item in evidence)
     return ClaimResult(
         False if disproved else (None if unreported or gaps or not nodes else True),
         healed,
@@ -69,22 +77,26 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     )
 
 
-def _stale_process(node: str, t: float, occurrence: Occurrence, seen: str) -> Evidence:
+def _stale_process(node: str, t: float, occurrence: Occurrence, finding: str) -> Evidence:
     """Build evidence that the monitor process contradicts a reported restart."""
     expected = f"only processes started after '{occurrence.name}' began"
-    return Evidence(f"sampled processes of {node}", expected, seen, t, False)
+    return Evidence(f"sampled processes of {node}", expected, finding, t, False)
 
 
 def _unreported_processes(
     index: JournalIndex, occurrence: Occurrence, node: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
     """Yield evidence of unreported processes that replaced the upgraded ones."""
-    report_times = [float(e["t"]) for e in index.life if e.get("node") == node]
+    report_times = [float(event["t"]) for event in index.life if event.get("node") == node]
     samples = [
-        s for s in index.looks.get(node, ()) if span[0] + TOLERANCE_S < s.t < span[1] - TOLERANCE_S and s.born
+        candidate
+        for candidate in index.looks.get(node, ())
+        if span[0] + TOLERANCE_S < candidate.t < span[1] - TOLERANCE_S and candidate.born
     ]
-    for before, sample in pairwise(samples):
-        if sample.born != before.born and not any(before.t - GRACE_S <= t <= sample.t for t in report_times):
+    for previous, sample in pairwise(samples):
+        if sample.born != previous.born and not any(
+            previous.t - GRACE_S <= t <= sample.t for t in report_times
+        ):
             since = float(sample.born or 0.0) - index.start
             text = f"an unreported process has been running since {since:.2f} s"
             expected = "the processes that the upgrade started"
@@ -92,34 +104,38 @@ def _unreported_processes(
             yield Evidence(subject, expected, text, sample.t, False)
 
 
-def _unreported_reason(unseen: list[str], expected: dict[str, str]) -> str:
-    if not unseen:
+def _unreported_reason(nodes: list[str], versions: dict[str, str]) -> str:
+    """Describe the nodes whose start with the new version was not reported; empty if there are none."""
+    if not nodes:
         return ""
-    version = expected.get(unseen[0], "another version")
+    version = versions.get(nodes[0], "another version")
     return (
-        f"the agent did not report that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} started as "
+        f"the agent did not report that {names(nodes)} {'was' if len(nodes) == 1 else 'were'} started as "
         f"{version}"
     )
 
 
 def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(c.status().get(node) == "down" for c in index.line.between(start + 0.01, end - 0.01))
+    return all(change.status().get(node) == "down" for change in index.line.between(start + 0.01, end - 0.01))
 
 
 def _starts(index: JournalIndex, node: str, start: float, end: float) -> Iterator[StartedEvent]:
+    """Yield the node's ``started`` events in the time range."""
     for event in index.life:
         if event["event"] == "started" and event.get("node") == node and start <= float(event["t"]) <= end:
             yield event
 
 
-def _since(index: JournalIndex, node: str, version: str, start: float, end: float) -> float | None:
+def _running_version_since(
+    index: JournalIndex, node: str, version: str, start: float, end: float
+) -> float | None:
     """Return the time in the interval from which the node ran the version; None if unreported."""
-    before = list(_starts(index, node, float("-inf"), start - TOLERANCE_S))
-    if before and before[-1].get("version") == version:
+    earlier_starts = list(_starts(index, node, float("-inf"), start - TOLERANCE_S))
+    if earlier_starts and earlier_starts[-1].get("version") == version:
         return start
     events = _starts(index, node, start - TOLERANCE_S, end)
-    return next((float(e["t"]) for e in events if e.get("version") == version), None)
+    return next((float(event["t"]) for event in events if event.get("version") == version), None)
 
 
 def _wrong_starts(
@@ -138,32 +154,32 @@ def _wrong_starts(
             yield Evidence(f"program of {node}", version, text, t, False)
 
 
-def _reported(
+def _self_reported_versions(
     index: JournalIndex, versions: dict[str, str], upgraded: dict[str, float], start: float, end: float
 ) -> Iterator[Evidence]:
     """Yield evidence from the versions that nodes report themselves, if they do.
 
     A node must report the requested name, or a changed value that is not the name of another version.
     """
-    known = {str(version) for e in index.life if (version := e.get("version")) is not None}
+    known_versions = {str(version) for event in index.life if (version := event.get("version")) is not None}
     agreeing: list[str] = []
     reported: set[str] = set()
     for node, since in upgraded.items():
         reports = index.reports.get(node, ())
-        before = [v for t, v in reports if t < start]
-        after = [(t, v) for t, v in reports if since < t <= end]
+        before = [version for t, version in reports if t < start]
+        after = [(t, version) for t, version in reports if since < t <= end]
         if not after:
             continue
         t, current = after[-1]
         unchanged = bool(before) and before[-1] == current and since > start
-        if current != versions[node] and (current in known or unchanged):
+        if current != versions[node] and (current in known_versions or unchanged):
             text = f"{node} {'still reports' if unchanged else 'reports'} version {current}"
             yield Evidence(f"version that {node} reports", versions[node], text, t, False)
         else:
             agreeing.append(node)
             reported.add(current)
     if agreeing:
-        expected = ", ".join(sorted({versions[n] for n in agreeing}))
+        expected = ", ".join(sorted({versions[node] for node in agreeing}))
         yield Evidence(
             "versions that nodes report",
             expected,
@@ -188,8 +204,10 @@ def _verify_rollback(
             return None, None, "another fault keeps the targets down"
         else:
             events = _starts(index, node, end - TOLERANCE_S, index.last_t)
-            times[node] = next((float(e["t"]) for e in events if e.get("version") == expected), None)
-    missing = [n for n, t in times.items() if t is None]
+            times[node] = next(
+                (float(event["t"]) for event in events if event.get("version") == expected), None
+            )
+    missing = [node for node, t in times.items() if t is None]
     for node, t in times.items():
         if t is not None and t != end:
             agrees, finding = verify_new_processes(index, node, end, t)
@@ -206,7 +224,9 @@ def _verify_rollback(
 
 def _comes_back(index: JournalIndex, node: str, end: float) -> bool:
     """Check whether the model brings the node up at some time after ``end``."""
-    return any(c.status().get(node) != "down" for c in index.line.changes if c.at > end + TOLERANCE_S)
+    return any(
+        change.status().get(node) != "down" for change in index.line.changes if change.at > end + TOLERANCE_S
+    )
 
 
 CLAIMS = (Claim("version", version_claim, of=Version.key),)

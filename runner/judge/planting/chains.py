@@ -43,14 +43,15 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
                     latest.setdefault(fact, {})[node.name] = value
                 else:
                     first[fact] = value
-        elif t >= at and (fresh := node.entry.get("facts")):
-            for fact in fresh.keys() - latest.keys() - first.keys():
-                if isinstance(fresh[fact], list | tuple) and is_point(fresh[fact]):
-                    first[fact] = fresh[fact]
+        elif t >= at and (changed_facts := node.entry.get("facts")):
+            for fact in changed_facts.keys() - latest.keys() - first.keys():
+                if isinstance(changed_facts[fact], list | tuple) and is_point(changed_facts[fact]):
+                    first[fact] = changed_facts[fact]
     return first | {fact: max(values.values(), key=_rank) for fact, values in latest.items()}
 
 
 def _rank(value: Any) -> float:
+    """Return the height of a point or number for sorting; 0 for any other value."""
     return _height(value) or 0.0
 
 
@@ -59,7 +60,11 @@ def _with_blocks(entry: Entry, change: Callable[[str, Blocks, str], Blocks]) -> 
     for key in ("points", "confirmed"):
         if key in entry:
             blocks = {fact: new for fact, old in entry[key].items() if (new := change(fact, old, key))}
-            entry = {**entry, key: blocks} if blocks else {k: v for k, v in entry.items() if k != key}
+            entry = (
+                {**entry, key: blocks}
+                if blocks
+                else {name: value for name, value in entry.items() if name != key}
+            )
     return entry
 
 
@@ -101,14 +106,17 @@ class Ceiling:
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the facts that are held at their limit, and the entry without higher blocks."""
-        limited = {f: limit for f, limit in self.limits.items() if _rank(node.facts.get(f)) > _rank(limit)}
+        limited = {
+            fact: limit for fact, limit in self.limits.items() if _rank(node.facts.get(fact)) > _rank(limit)
+        }
         self.changed.update(limited)
         if isinstance(age := node.facts.get("block_age"), int | float):
+            # While the chain is held back, the age of its block grows with the time.
             if not limited or node.name not in self._ages:
                 self._ages[node.name] = t, age
             else:
-                since, before = self._ages[node.name]
-                limited["block_age"] = round(before + t - since, 3)
+                since, age_then = self._ages[node.name]
+                limited["block_age"] = round(age_then + t - since, 3)
         return limited, _with_blocks(node.entry, self.blocks)
 
 
@@ -129,17 +137,17 @@ def stop(
         ceilings |= dict.fromkeys(members, ceiling)
         changed = _with_audit(changed, members, at, ceiling.blocks)
     changed = samples.rewrite(
-        changed, nodes, lambda t, n: ceilings[n.name].apply(t, n) if t >= at else ({}, n.entry)
+        changed, nodes, lambda t, node: ceilings[node.name].apply(t, node) if t >= at else ({}, node.entry)
     )
     changed = workloads.stall(changed, nodes, at)
     began = samples.first_change(events, changed)
     if began is None:
         return (
             NO_EFFECT
-            if any(c.limits for c in ceilings.values()) or workloads.declared(events)
+            if any(ceiling.limits for ceiling in ceilings.values()) or workloads.declared(events)
             else UNOBSERVED
         )
-    return Planted(changed, began, frozenset().union(*(c.changed for c in ceilings.values())))
+    return Planted(changed, began, frozenset().union(*(ceiling.changed for ceiling in ceilings.values())))
 
 
 class Rollback:
@@ -158,7 +166,7 @@ class Rollback:
         """Return the facts that are rolled back in this sample, and the node's entry."""
         limits = self.ceiling.limits
         # A fact's first value after a wipe may be lower anyway, so it only serves as the reference.
-        known = self._previous if node.answered_before else {}
+        previous_facts = self._previous if node.answered_before else {}
         self._previous = _progress(node, self._counters)
         for fact, value in self._previous.items():
             self.is_observed = True
@@ -166,22 +174,24 @@ class Rollback:
             if t >= self._at and node.was_polled(fact):
                 if fact in self._done and not self._lasting:
                     limits.pop(fact, None)
-                elif fact not in self._done and fact in known and (lower := _lower(reported, value)):
+                elif fact not in self._done and fact in previous_facts and (lower := _lower(reported, value)):
                     limits[fact], self.began = lower[0], self.began or t
                     self._done.add(fact)
             if not reported or reported[-1] != value:
                 reported.append(value)
         if not limits:
             return {}, node.entry
-        held, entry = self.ceiling.apply(t, node)
-        return held, entry if self._lasting else node.entry
+        limited, entry = self.ceiling.apply(t, node)
+        return limited, entry if self._lasting else node.entry
 
 
 def _lower(reported: list[Any], current: Any) -> list[Any]:
     """Return the latest value below both the previous and the current one, or an empty list."""
-    top = min(_rank(reported[-1]), _rank(current)) if reported else 0
-    earlier = [value for value in reported if _rank(value) < top][-1:]
-    return earlier or ([top - 1] if top >= 1 and not isinstance(current, list | tuple) else [])
+    upper_bound = min(_rank(reported[-1]), _rank(current)) if reported else 0
+    earlier = [value for value in reported if _rank(value) < upper_bound][-1:]
+    return earlier or (
+        [upper_bound - 1] if upper_bound >= 1 and not isinstance(current, list | tuple) else []
+    )
 
 
 def roll_back(
@@ -202,11 +212,16 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
     tips = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
     forked: set[str] = set()
 
-    def blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
+    def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
         if fact not in tips:
             return old
-        new = [[h, _other_hash(node, d)] if h > tips[fact] and d != EMPTY else [h, d] for h, d in old]
-        if all(a[1] == b[1] for a, b in zip(old, new, strict=True)):
+        new = [
+            [height, _other_hash(node, digest)]
+            if height > tips[fact] and digest != EMPTY
+            else [height, digest]
+            for height, digest in old
+        ]
+        if all(old_block[1] == new_block[1] for old_block, new_block in zip(old, new, strict=True)):
             return old
         forked.add(fact)
         return new
@@ -214,11 +229,13 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         if t < at:
             return {}, state.entry
-        now = {fact: value for fact in tips if is_point(value := state.facts.get(fact))}
-        own = {fact: new for fact, old in now.items() if (new := blocks(fact, [old])[0]) is not old}
-        return own, _with_blocks(state.entry, blocks)
+        current_tips = {fact: value for fact in tips if is_point(value := state.facts.get(fact))}
+        forked_tips = {
+            fact: new for fact, old in current_tips.items() if (new := fork_blocks(fact, [old])[0]) is not old
+        }
+        return forked_tips, _with_blocks(state.entry, fork_blocks)
 
-    changed = _with_audit(samples.rewrite(events, [node], edit), [node], at, blocks)
+    changed = _with_audit(samples.rewrite(events, [node], edit), [node], at, fork_blocks)
     began = samples.first_change(events, changed)
     if began is None:
         return NO_EFFECT if tips else UNOBSERVED

@@ -20,7 +20,9 @@ def lose(events: Events, node: str, at: float) -> Planted | NotPlanted:
     began = samples.first_change(events, changed)
     if began is not None:
         return Planted(changed, began)
-    has_edges = any(any((e.get("graph") or {}).values()) for e in events if e["event"] == "sample")
+    has_edges = any(
+        any((event.get("graph") or {}).values()) for event in events if event["event"] == "sample"
+    )
     return NO_EFFECT if has_edges else UNOBSERVED
 
 
@@ -38,8 +40,10 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
         for name, text in state.facts.items():
             if name.startswith(PREFIX) and text:
                 peers = [] if state.name == node else text.split()
-                kept = " ".join(p for p in peers if directory.resolve(p, ids_complete=True) != {node})
-                facts |= {name: kept} if kept != text else {}
+                remaining = " ".join(
+                    peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node}
+                )
+                facts |= {name: remaining} if remaining != text else {}
         if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
             if state.name == node:
                 facts["peers"] = 0
@@ -51,6 +55,7 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
 
 
 def _directory(events: Events) -> PeerDirectory:
+    """Build a directory of the nodes' names and addresses from the journal."""
     directory = PeerDirectory(NodeInfo(name, "", 0) for name in samples.node_names(events))
     for event in events:
         if event["event"] == "run":
@@ -75,13 +80,20 @@ def _without_edges(
         if event["event"] != "sample":
             continue
         graph = event.get("graph", {})
-        recorded = {} if graph is None else recorded | {k: v for k, v in graph.items() if v is not None}
+        recorded = (
+            {}
+            if graph is None
+            else recorded | {kind: edges for kind, edges in graph.items() if edges is not None}
+        )
         is_cut = start <= event["t"] < end
         if recorded and (is_cut != was_cut or (is_cut and graph)):
-            shown = {k: [e for e in edges if not is_cut or node not in e] for k, edges in recorded.items()}
-            peers = {n for edge in recorded.get("overlay", ()) if node in edge for n in edge}
-            if was_cut or any(len(shown[kind]) != len(recorded[kind]) for kind in shown):
-                result[index], was_cut = {**event, "graph": shown}, is_cut
+            remaining = {
+                kind: [edge for edge in edges if not is_cut or node not in edge]
+                for kind, edges in recorded.items()
+            }
+            peers = {end_node for edge in recorded.get("overlay", ()) if node in edge for end_node in edge}
+            if was_cut or any(len(remaining[kind]) != len(recorded[kind]) for kind in remaining):
+                result[index], was_cut = {**event, "graph": remaining}, is_cut
         if is_cut:
             neighbours[event["t"]] = peers
     return result, neighbours

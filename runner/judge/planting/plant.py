@@ -24,7 +24,7 @@ def plant(
 
     ``events`` is not modified. A ``halt`` affects all nodes, whatever ``node`` is.
 
-    With ``lasting=False``, the node recovers at once from a ``crash`` or ``rollback``; the other defects
+    With ``is_permanent=False``, the node recovers at once from a ``crash`` or ``rollback``; the other defects
     always last. ``counters`` names numeric facts that rise with the chain, besides ``height`` and all points.
     ``load`` names the workload of a ``lost_write`` (default: the first that is read back at the node).
     ``layers`` has the nodes of each layer, which halt at heights of their own.

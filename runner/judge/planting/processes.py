@@ -22,7 +22,11 @@ def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
     if began is None:
         return NO_EFFECT if any(responds for _, responds in states) else UNOBSERVED
     changed = _unresponsive(events, node, at, inf, "timeout")
-    kept = [e for e in changed if not (e["event"] == "ready" and e["node"] == node and e["t"] >= at)]
+    kept = [
+        event
+        for event in changed
+        if not (event["event"] == "ready" and event["node"] == node and event["t"] >= at)
+    ]
     return Planted(kept, began)
 
 
@@ -35,19 +39,25 @@ def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Plante
     began = _next_running(events, node, at)
     if began is None:
         return NO_EFFECT
-    exit_: dict[str, Any] = {"t": began, "node": node, "pid": None, "code": 2}
+    exit_fields: dict[str, Any] = {"t": began, "node": node, "pid": None, "code": 2}
     if not is_permanent:
-        event = {**exit_, "event": "crashed", "program": "node", "certain": True}
+        event = {**exit_fields, "event": "crashed", "program": "node", "certain": True}
         return Planted(_inserted(events, event), began)
-    starts = (e["t"] for e in events if _is_start(e) and e["node"] == node and e["t"] > began)
-    end = next(starts, inf)
-    changed = _unresponsive(connections.disconnect(events, node, began, end), node, began, end, "refused")
+    starts = (
+        later["t"] for later in events if _is_start(later) and later["node"] == node and later["t"] > began
+    )
+    restarted_at = next(starts, inf)
+    changed = _unresponsive(
+        connections.disconnect(events, node, began, restarted_at), node, began, restarted_at, "refused"
+    )
     kept = [
         event
-        for event in _without_process(changed, node, began, end)
-        if not (event["event"] in _NEED_A_PROCESS and event["node"] == node and began <= event["t"] < end)
+        for event in _without_process(changed, node, began, restarted_at)
+        if not (
+            event["event"] in _NEED_A_PROCESS and event["node"] == node and began <= event["t"] < restarted_at
+        )
     ]
-    return Planted(_inserted(kept, {**exit_, "event": "exited", "expected": False}), began)
+    return Planted(_inserted(kept, {**exit_fields, "event": "exited", "expected": False}), began)
 
 
 def _is_start(event: Event) -> bool:
@@ -57,11 +67,11 @@ def _is_start(event: Event) -> bool:
 def _next_running(events: Events, node: str, at: float) -> float | None:
     """Return the first time from ``at`` on at which a node's process runs; None if observation ends first."""
     changes: list[tuple[float, bool]] = []
-    last = -inf
+    last_sample = -inf
     for event in events:
         kind = event["event"]
         if kind == "sample":
-            last = event["t"]
+            last_sample = event["t"]
             if state := (event.get("processes") or {}).get(node):
                 changes.append((event["t"], state == "running"))
         elif event.get("node") == node:
@@ -70,29 +80,40 @@ def _next_running(events: Events, node: str, at: float) -> float | None:
             elif kind in ("exited", "down", "paused"):
                 changes.append((event["t"], False))
     changes.sort(key=lambda change: change[0])
-    before = [runs for t, runs in changes if t <= at]
-    if before[-1] if before else not changes:
-        return at if at <= last else None
-    return next((t + _AFTER_START_S for t, runs in changes if runs and at < t < last - _AFTER_START_S), None)
+    earlier_states = [is_running for t, is_running in changes if t <= at]
+    runs_at_onset = earlier_states[-1] if earlier_states else not changes
+    if runs_at_onset:
+        return at if at <= last_sample else None
+    return next(
+        (
+            t + _AFTER_START_S
+            for t, is_running in changes
+            if is_running and at < t < last_sample - _AFTER_START_S
+        ),
+        None,
+    )
 
 
 def _inserted(events: Events, event: Event) -> list[Event]:
-    index = max(1, bisect_right(list(accumulate((e["t"] for e in events), max)), event["t"]))
+    """Return the events with one more, inserted in order of time but never before the header."""
+    # Events are not strictly ordered by time, so search their running maximum.
+    index = max(1, bisect_right(list(accumulate((other["t"] for other in events), max)), event["t"]))
     return [*events[:index], event, *events[index:]]
 
 
-def _unresponsive(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
-    """Replace a node's responses in ``[start, end)`` by the error ``why``."""
+def _unresponsive(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
+    """Replace a node's responses in ``[start, end)`` by an error."""
     result = list(events)
     state, is_silent = samples.RecordedNode(node), False
     for index, event in enumerate(events):
         is_inside = start <= event["t"] < end
         if event["event"] == "audit" and is_inside and node in event["nodes"]:
-            failed = {**event["nodes"][node], "points": [], "why": why}
+            failed = {**event["nodes"][node], "points": [], "why": error}
             result[index] = {**event, "nodes": {**event["nodes"], node: failed}}
         if event["event"] != "sample":
             continue
         state.update(event)
+        # Only the outage and the first sample after it change, and only where the node was observed.
         if not (is_inside or is_silent) or state.answers is state.entry.get("answers") is None:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
@@ -104,9 +125,9 @@ def _unresponsive(events: Events, node: str, start: float, end: float, why: str)
                 "facts": state.facts.copy(),
             }
         elif not is_silent or event.get("key"):
-            entries[node] = {"answers": False, "why": why}
+            entries[node] = {"answers": False, "why": error}
         result[index], is_silent = {**event, "nodes": entries}, is_inside
-    return workloads.refuse(result, node, start, end, why)
+    return workloads.refuse(result, node, start, end, error)
 
 
 def _without_process(events: Events, node: str, start: float, end: float) -> list[Event]:
@@ -120,11 +141,14 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
             keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
             recorded |= {key: event[key][node] for key in keys}
             if is_inside != is_gone or (is_inside and keys):
-                shown = {"processes": "none", "born": None} if is_inside else recorded
-                states = {key: {**(event.get(key) or {}), node: shown[key]} for key in recorded}
+                values = {"processes": "none", "born": None} if is_inside else recorded
+                states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}
                 result[index], is_gone = {**event, **states}, is_inside
         elif is_inside and kind == "processes" and node in event["nodes"]:
             result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
         elif is_inside and kind in ("clock_check", "usage_check") and node in event["nodes"]:
-            result[index] = {**event, "nodes": {n: v for n, v in event["nodes"].items() if n != node}}
+            result[index] = {
+                **event,
+                "nodes": {name: check for name, check in event["nodes"].items() if name != node},
+            }
     return result

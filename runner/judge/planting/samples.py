@@ -79,22 +79,30 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
 
 
 def _with_facts(
-    entry: Entry, state: RecordedNode, before: Mapping[str, Any], new_facts: Mapping[str, Any], *, key: bool
+    entry: Entry,
+    state: RecordedNode,
+    old_facts: Mapping[str, Any],
+    new_facts: Mapping[str, Any],
+    *,
+    key: bool,
 ) -> Entry:
-    """Return an entry that takes a reader from the replacements ``before`` to those in ``new_facts``."""
+    """Return the sample entry that changes the planted facts from ``old_facts`` to ``new_facts``.
+
+    A fact that is no longer planted gets its recorded value back. A keyframe (``key``) lists all facts.
+    """
     if key and "facts" in entry:
         return {**entry, "facts": {**state.facts, **new_facts}}
     facts = dict(entry.get("facts") or {})
-    facts.update({name: state.facts.get(name) for name in before if name not in new_facts})
+    facts.update({name: state.facts.get(name) for name in old_facts if name not in new_facts})
     for name, value in new_facts.items():
-        if name in before and before[name] == value:
+        if name in old_facts and old_facts[name] == value:
             facts.pop(name, None)
         else:
             facts[name] = value
     if key and facts:
         facts = {**state.facts, **new_facts}
-    rest = {name: value for name, value in entry.items() if name != "facts"}
-    return {**rest, "facts": facts} if facts else rest
+    without_facts = {name: value for name, value in entry.items() if name != "facts"}
+    return {**without_facts, "facts": facts} if facts else without_facts
 
 
 def node_names(events: Events) -> list[str]:
@@ -105,4 +113,4 @@ def node_names(events: Events) -> list[str]:
 
 def first_change(original: Events, changed: Events) -> float | None:
     """Return the time of the first event that was replaced in an equally long journal."""
-    return next((float(b["t"]) for a, b in zip(original, changed, strict=True) if a is not b), None)
+    return next((float(new["t"]) for old, new in zip(original, changed, strict=True) if old is not new), None)

@@ -20,25 +20,36 @@ def declared(events: Events) -> dict[str, Event]:
 
 
 def _numbers(text: str | None) -> list[int]:
-    return [n for first, last in parse_ranges(text or "") for n in range(first, last + 1)]
+    """Expand ranges such as ``0-2,5`` to their numbers."""
+    return [number for first, last in parse_ranges(text or "") for number in range(first, last + 1)]
 
 
 def _text(numbers: Iterable[int]) -> str:
-    runs = ([n for _, n in run] for _, run in groupby(enumerate(sorted(numbers)), lambda p: p[1] - p[0]))
+    """Format numbers as ranges such as ``0-2,5``."""
+    # Consecutive numbers have the same difference from their index.
+    runs = (
+        [number for _, number in run]
+        for _, run in groupby(enumerate(sorted(numbers)), lambda indexed: indexed[1] - indexed[0])
+    )
     return ",".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
 
 
 def _filtered(ranges: Mapping[str, str] | None, keep: Callable[[str, int], bool]) -> dict[str, str]:
-    texts = {s: _text(n for n in _numbers(text) if keep(s, n)) for s, text in (ranges or {}).items()}
+    """Keep the request numbers for which ``keep(stream, number)`` is true, dropping empty streams."""
+    texts = {
+        stream: _text(number for number in _numbers(text) if keep(stream, number))
+        for stream, text in (ranges or {}).items()
+    }
     return {stream: text for stream, text in texts.items() if text}
 
 
 def _due(workload: Event, node: str, number: int) -> float:
+    """Return the scheduled time of a request. Each stream is stored as (stream number, time offset)."""
     return float(workload["at"] + workload["streams"][node][1] + number * workload["every"])
 
 
 def _fail_requests(
-    events: Events, loads: Mapping[str, Event], nodes: Collection[str], span: tuple[float, float], why: str
+    events: Events, loads: Mapping[str, Event], nodes: Collection[str], span: tuple[float, float], error: str
 ) -> list[Event]:
     """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused."""
     result = list(events)
@@ -50,16 +61,20 @@ def _fail_requests(
         for node in outcomes.keys() & nodes:
             old = outcomes[node]
             acked = dict(zip(_numbers(old.get("acked")), old.get("ms") or (), strict=True))
-            lost = {n for n, ms in acked.items() if span[0] <= _due(workload, node, n) + ms / 1000 < span[1]}
+            lost = {
+                number
+                for number, ms in acked.items()
+                if span[0] <= _due(workload, node, number) + ms / 1000 < span[1]
+            }
             if lost:
                 failed[event["load"]].setdefault(str(workload["streams"][node][0]), set()).update(lost)
-                key = "refused" if why == "refused" else "unknown"
+                key = "refused" if error == "refused" else "unknown"
                 errors = old.get(key) or {}
                 outcomes[node] = {
                     **old,
                     "acked": _text(acked.keys() - lost),
-                    "ms": [ms for n, ms in acked.items() if n not in lost],
-                    key: {**errors, why: _text([*lost, *_numbers(errors.get(why))])},
+                    "ms": [ms for number, ms in acked.items() if number not in lost],
+                    key: {**errors, error: _text([*lost, *_numbers(errors.get(error))])},
                 }
                 result[index] = {**event, "nodes": outcomes}
     for index, event in enumerate(result):
@@ -76,11 +91,17 @@ def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
     def filtered(ranges: Mapping[str, str]) -> dict[str, str]:
         touched = {stream: text for stream, text in ranges.items() if stream in keys}
-        return {s: text for s, text in ranges.items() if s not in keys} | _filtered(touched, keep)
+        return {stream: text for stream, text in ranges.items() if stream not in keys} | _filtered(
+            touched, keep
+        )
 
     changes: dict[str, Any] = {field: filtered(event[field]) for field in fields if event.get(field)}
     if event.get("blocks"):
-        changes["blocks"] = [[a, b, kept] for a, b, ranges in event["blocks"] if (kept := filtered(ranges))]
+        changes["blocks"] = [
+            [absent_age, seen_age, kept]
+            for absent_age, seen_age, ranges in event["blocks"]
+            if (kept := filtered(ranges))
+        ]
     return {**event, **changes} if any(event[field] != new for field, new in changes.items()) else event
 
 
@@ -112,11 +133,13 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
             for index, event in enumerate(result)
             if event["event"] == "found" and event["load"] == name and event["node"] in nodes
         ]
-        heights = [e["height"] for _, e in reports if e["t"] < at and e.get("height") is not None]
-        later = _stored_after(workload, [event for _, event in reports], at)
+        heights = [
+            report["height"] for _, report in reports if report["t"] < at and report.get("height") is not None
+        ]
+        stored_later = _stored_after(workload, [event for _, event in reports], at)
         for index, event in reports:
             if event["t"] >= at:
-                result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), later)
+                result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
                 if event.get("height") is not None and event["height"] > max(heights, default=0):
                     result[index] = {**result[index], "height": max(heights, default=0)}
     return result
@@ -132,12 +155,19 @@ def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
     if workload.get("walks"):
         return {stream: numbers - early.get(stream, set()) for stream, numbers in late.items()}
     senders = {str(stream): node for node, (stream, _) in workload["streams"].items()}
-    return {s: {n for n in numbers if _due(workload, senders[s], n) >= at} for s, numbers in late.items()}
+    return {
+        stream: {number for number in numbers if _due(workload, senders[stream], number) >= at}
+        for stream, numbers in late.items()
+    }
 
 
 def lose_write(events: Events, node: str, at: float, load: str | None) -> Planted | NotPlanted:
     """Remove one write from a node's final read-back: the first that was sent from ``at`` on and is there."""
-    loads = [w for name, w in declared(events).items() if load in (None, name) and node in w["readers"]]
+    loads = [
+        workload
+        for name, workload in declared(events).items()
+        if load in (None, name) and node in workload["readers"]
+    ]
     if not loads:
         return UNOBSERVED
     workload = loads[0]

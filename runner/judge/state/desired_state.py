@@ -28,17 +28,17 @@ class AppliedState:
 
     def status(self) -> Mapping[str, str]:
         """Return the nodes that should not run, mapped to ``paused`` or ``down``."""
-        return {n: s["is"] for n, s in self.state.get("status", {}).items()}
+        return {node: status["is"] for node, status in self.state.get("status", {}).items()}
 
     def wiped(self) -> set[str]:
         """Return the nodes whose disks this change wipes."""
-        nodes = {n for n, s in self.state.get("status", {}).items() if s.get("wipe")}
+        nodes = {node for node, status in self.state.get("status", {}).items() if status.get("wipe")}
         return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
 
     def restarted(self, before: Mapping[str, Any]) -> set[str]:
         """Return the nodes that this change restarts, including version changes from ``before``."""
-        now, old = self.state.get("versions") or {}, before.get("versions") or {}
-        nodes = {n for n in (*now, *old) if now.get(n) != old.get(n)} if now != old else set()
+        new, old = self.state.get("versions") or {}, before.get("versions") or {}
+        nodes = {node for node in (*new, *old) if new.get(node) != old.get(node)} if new != old else set()
         return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("do") == "restart"))
 
 
@@ -53,7 +53,7 @@ class ModelTimeline:
         self._ats: list[float] = []
         self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
         self._crash_points: dict[str, list[float]] = {}
-        for change in sorted(changes, key=lambda c: c.at):
+        for change in sorted(changes, key=lambda change: change.at):
             self.add(change)
 
     def add(self, change: AppliedState) -> None:
@@ -102,7 +102,7 @@ class ModelTimeline:
     def states(self, start: float, end: float) -> list[Mapping[str, Any]]:
         """Return the states active in ``[start, end]``; fault-free before the first change."""
         healthy: list[Mapping[str, Any]] = [{}] if self.index(start) < 0 else []
-        return healthy + [c.state for c in self.between(start, end)]
+        return healthy + [change.state for change in self.between(start, end)]
 
     def restarted(self, start: float, end: float) -> set[str]:
         """Return the nodes restarted by changes in ``(start, end]``."""
@@ -113,8 +113,8 @@ class ModelTimeline:
 
     def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
         """Return the network change scheduled closest to the time ``asked``, within ``slack`` seconds."""
-        changes = [c for c in self.changes if abs(c.asked - asked) <= slack]
-        return min(changes, key=lambda c: abs(c.asked - asked)) if changes else None
+        changes = [change for change in self.changes if abs(change.asked - asked) <= slack]
+        return min(changes, key=lambda change: abs(change.asked - asked)) if changes else None
 
     def is_cut(self, t: float, a: str, b: str) -> bool:
         """Check whether the model drops packets from ``a`` to ``b`` at ``t``."""
@@ -136,7 +136,8 @@ class ModelTimeline:
 
 
 def _pause_rule(state: Mapping[str, Any], node: str) -> Mapping[str, Any] | None:
-    return next((r for r in (state.get("syscalls") or {}).get(node, ()) if r["do"] == "pause"), None)
+    """Return the node's system call rule that pauses it at a crash point, if any."""
+    return next((rule for rule in (state.get("syscalls") or {}).get(node, ()) if rule["do"] == "pause"), None)
 
 
 def model_of(event: ModelEvent) -> AppliedState:
@@ -155,4 +156,6 @@ def model_of(event: ModelEvent) -> AppliedState:
 
 def wiped(line: ModelTimeline, start: float, end: float) -> dict[str, float]:
     """Return the time of each node's last commanded disk wipe in the time range."""
-    return {node: c.at for c in line.changes if start <= c.at <= end for node in c.wiped()}
+    return {
+        node: change.at for change in line.changes if start <= change.at <= end for node in change.wiped()
+    }

@@ -58,7 +58,10 @@ def slow_starts(
 def _stopped(change: AppliedState) -> set[str]:
     """Return the nodes that are down or paused, or that a crash point or fsync fault may stop at any time."""
     armed = change.state.get("syscalls") or {}
-    return {*change.status(), *(n for n, rules in armed.items() if any(r["do"] != "delay" for r in rules))}
+    return {
+        *change.status(),
+        *(node for node, rules in armed.items() if any(rule["do"] != "delay" for rule in rules)),
+    }
 
 
 def _without_quorum(

@@ -35,7 +35,11 @@ def failed_commands(
         if not (command := event.get("command")) or "node" not in event:
             continue
         node, t, is_pending = event["node"], float(event["t"]), bool(event.get("pending"))
-        node_events = [(e["event"], float(e["t"])) for e in life if e.get("node") == node]
+        node_events = [
+            (life_event["event"], float(life_event["t"]))
+            for life_event in life
+            if life_event.get("node") == node
+        ]
         stopped = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
         if command == "start":  # a restart has no ``down`` event
             stopped = max([stopped, *(at for kind, at in node_events if kind == "exited" and at <= t)])

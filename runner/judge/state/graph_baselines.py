@@ -26,61 +26,72 @@ class GraphBaselines:
         self._recent: deque[Snapshot] = deque(maxlen=64)
 
     def add_sample(self, seen: Snapshot, nodes: tuple[str, ...]) -> None:
-        """Take a sample, after measuring the baseline of each fault that began before it."""
+        """Record a sample (``seen``), after measuring the baseline of each fault that began before it."""
         baselines = self._memory.graph_baselines
         for start, _ in self._memory.faults if baselines else ():
             if baselines[-1].t < start < seen.t:
                 # A sample from before a gap in the observations may show an earlier fault.
                 oldest = start - resolution_s(self._memory.sample_s)
-                before = [one for one in self._recent if oldest <= one.t <= start]
+                before = [snapshot for snapshot in self._recent if oldest <= snapshot.t <= start]
                 self._measure(start, before[-FAULT_SAMPLES:], nodes)
         self._recent.append(replace(seen, nodes={}))
 
     def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:
         """Measure the baseline of a steady state that was reached at ``t``."""
-        steady = [seen for seen in self._recent if seen.t >= t - hold_s - 1e-6]
+        steady = [snapshot for snapshot in self._recent if snapshot.t >= t - hold_s - 1e-6]
         self._measure(t, steady or list(self._recent)[-1:], nodes)
         self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
 
     def _measure(self, t: float, samples: Sequence[Snapshot], nodes: tuple[str, ...]) -> None:
+        """Add a baseline with each node's median degree. A median of 0 keeps the earlier value."""
         baselines = self._memory.graph_baselines
         degrees, mutual = (
             (dict(baselines[-1].degrees), baselines[-1].mutual) if baselines else ({}, frozenset())
         )
-        for kind in {*OBSERVED_GRAPHS, *(name for seen in samples for name in seen.reported)}:
-            if known := [d for seen in samples if (d := _degrees(seen, kind, nodes)) is not None]:
+        for kind in {*OBSERVED_GRAPHS, *(name for snapshot in samples for name in snapshot.reported)}:
+            if sampled_degrees := [
+                by_node for snapshot in samples if (by_node := _degrees(snapshot, kind, nodes)) is not None
+            ]:
                 medians = (
-                    known[0]
-                    if all(d == known[0] for d in known)
+                    sampled_degrees[0]
+                    if all(by_node == sampled_degrees[0] for by_node in sampled_degrees)
                     else {
-                        n: statistics.median_low(d[n] for d in known if n in d) for n in set().union(*known)
+                        node: statistics.median_low(
+                            by_node[node] for by_node in sampled_degrees if node in by_node
+                        )
+                        for node in set().union(*sampled_degrees)
                     }
                 )
-                degrees[kind] = {**degrees.get(kind, {}), **{n: d for n, d in medians.items() if d}}
-        mutual |= {name for seen in samples for name, graph in seen.reported.items() if graph.is_mutual}
+                degrees[kind] = {
+                    **degrees.get(kind, {}),
+                    **{node: degree for node, degree in medians.items() if degree},
+                }
+        mutual |= {
+            name for snapshot in samples for name, graph in snapshot.reported.items() if graph.is_mutual
+        }
         baselines.append(GraphBaseline(t, degrees, mutual))
 
 
-def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
+def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
     """Return each node's degree in a graph; None if the graph was not observed."""
     if kind not in OBSERVED_GRAPHS:
-        graph = seen.reported.get(kind)
+        graph = snapshot.reported.get(kind)
         if graph is None or (graph.unknown and not graph.is_mutual):
             return None
         peers = graph_algorithms.neighbours(graph.edges, nodes)
-        return {n: len(peers[n]) for n in nodes if n not in graph.unknown}
+        return {node: len(peers[node]) for node in nodes if node not in graph.unknown}
     if kind != "reach":
-        edges = seen.overlay if kind == "overlay" else seen.sockets
+        edges = snapshot.overlay if kind == "overlay" else snapshot.sockets
         if edges is None:
             return None
-        ends = Counter(chain.from_iterable(edges))
-        if others := ends.keys() - nodes:
-            ends = Counter(chain.from_iterable(filter(others.isdisjoint, edges)))
-        return {node: ends[node] for node in nodes}
-    if seen.reach is None:
+        edge_counts = Counter(chain.from_iterable(edges))
+        if others := edge_counts.keys() - nodes:
+            edge_counts = Counter(chain.from_iterable(filter(others.isdisjoint, edges)))
+        return {node: edge_counts[node] for node in nodes}
+    if snapshot.reach is None:
         return None
     members = frozenset(nodes)
-    blocks, cut = [block & members for block in seen.reach[0]], seen.reach[1]
+    blocks, cut = [block & members for block in snapshot.reach[0]], snapshot.reach[1]
     degrees = dict.fromkeys(nodes, 0)
     for i, block in enumerate(blocks):
         linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)

@@ -29,7 +29,7 @@ class HealthyQuorums:
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
-        self._known: dict[object, QuorumPeriod] = {}
+        self._periods: dict[object, QuorumPeriod] = {}
         self._longest: dict[tuple[float, float], float] = {}
 
     def at(self, t: float) -> QuorumPeriod:
@@ -38,7 +38,7 @@ class HealthyQuorums:
         A request impairs its targets while it runs. The model does not describe what a Chaos Toolkit
         activity does, so no quorum is claimed during one.
         """
-        membership, busy = self._line.membership, frozenset[str]()
+        membership, busy_nodes = self._line.membership, frozenset[str]()
         start = membership.since(t)
         for occurrence in self._timeline.occurrences.values():
             if (
@@ -54,13 +54,13 @@ class HealthyQuorums:
                 )
                 if end > t and occurrence.kind != "request":
                     return QuorumPeriod(occurrence.start, since=occurrence.start)
-                busy = busy.union(occurrence.targets if end > t else ())
+                busy_nodes = busy_nodes.union(occurrence.targets if end > t else ())
                 start = max(start, occurrence.start if end > t else end)
         index = self._line.index(t)
-        key = index, len(self._line.changes), membership.since(t), len(membership.times), busy
-        if key not in self._known:
-            self._known[key] = self._period(self._line.changes[: index + 1], membership.at(t), busy)
-        period = self._known[key]
+        key = index, len(self._line.changes), membership.since(t), len(membership.times), busy_nodes
+        if key not in self._periods:
+            self._periods[key] = self._period(self._line.changes[: index + 1], membership.at(t), busy_nodes)
+        period = self._periods[key]
         since = max(start, self._line.changes[index].at) if index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
@@ -69,18 +69,19 @@ class HealthyQuorums:
 
         A fault that is still going on is omitted, unless it lasts until the end of the run.
         """
-        found = {}
-        for trial in self._timeline.occurrences.values():
-            if trial.end is None and start <= trial.start < end:
-                found[trial.name] = self._longest_s(trial.start, end)
-            elif trial.end is not None and start <= trial.start < trial.end <= end:
-                span = trial.start, trial.end
+        longest_s = {}
+        for occurrence in self._timeline.occurrences.values():
+            if occurrence.end is None and start <= occurrence.start < end:
+                longest_s[occurrence.name] = self._longest_s(occurrence.start, end)
+            elif occurrence.end is not None and start <= occurrence.start < occurrence.end <= end:
+                span = occurrence.start, occurrence.end
                 if span not in self._longest:
                     self._longest[span] = self._longest_s(*span)
-                found[trial.name] = self._longest[span]
-        return found
+                longest_s[occurrence.name] = self._longest[span]
+        return longest_s
 
     def _longest_s(self, start: float, end: float) -> float:
+        """Return the longest unchanged period with a healthy quorum in a time range, scanning backwards."""
         longest_s = 0.0
         while end > start:
             period = self.at(nextafter(end, -inf))
@@ -100,19 +101,26 @@ class HealthyQuorums:
         links = _Links(state, self._baseline(changes))
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
         gone = {node for node in possible.away if not possible.highest[node]}
-        readings = [(True, possible.away, possible.lowest, possible.highest)]
+        # First assume the stakes that are worst for a candidate quorum, then those that are best for it.
+        assumptions = [(True, possible.away, possible.lowest, possible.highest)]
         if possible.lowest != possible.highest:
-            readings.append((False, frozenset(gone), possible.highest, possible.lowest))
-        for is_certain, away, inside, outside in readings:
-            for clique in links.cliques([n for n in running if n not in impaired and n not in away]):
+            assumptions.append((False, frozenset(gone), possible.highest, possible.lowest))
+        for is_certain, away, voter_stakes, other_stakes in assumptions:
+            for clique in links.cliques(
+                [member for member in running if member not in impaired and member not in away]
+            ):
                 voting = {*self._participants.whole(clique)}
-                stakes = {node: (inside if node in voting else outside)[node] for node in inside}
+                stakes = {
+                    node: (voter_stakes if node in voting else other_stakes)[node] for node in voter_stakes
+                }
                 participants = self._participants.with_stakes(stakes)
                 needed = self._quorum * participants.stake(members) * (1 + 1e-9)
                 if running_stake(participants, clique) > needed:
-                    healthy = tuple(n for n in running if n in clique)
-                    connected = (n for n in running if n in clique or links.reaches(n, clique))
-                    serving = tuple(n for n in connected if n not in gone)
+                    healthy = tuple(member for member in running if member in clique)
+                    connected = (
+                        member for member in running if member in clique or links.reaches(member, clique)
+                    )
+                    serving = tuple(member for member in connected if member not in gone)
                     return QuorumPeriod(last.done, healthy, serving, is_certain)
         return QuorumPeriod(last.done)
 
@@ -134,8 +142,8 @@ def _lost_data(change: AppliedState) -> set[str]:
     statuses = change.state.get("status", {}).items()
     damaged = {
         node
-        for node, operations in statuses
-        if any(one["do"] not in _HARMLESS for one in operations.get("disk", ()))
+        for node, status in statuses
+        if any(operation["do"] not in _HARMLESS for operation in status.get("disk", ()))
     }
     return change.wiped() | damaged
 
@@ -160,9 +168,12 @@ class _Links:
     """The links of a state, compared with those before the faults."""
 
     def __init__(self, state: State, baseline: State) -> None:
-        self._sections = {k: (_Section(state, k), _Section(baseline, k)) for k in link_condition_kinds()}
+        self._sections = {
+            kind: (_Section(state, kind), _Section(baseline, kind)) for kind in link_condition_kinds()
+        }
 
     def _is_unchanged(self, a: str, b: str, kinds: Iterable[str]) -> bool:
+        """Return whether the link between two nodes is as before the faults, for these kinds of condition."""
         return all(
             now.between(a, b) == before.between(a, b)
             for now, before in map(self._sections.__getitem__, kinds)

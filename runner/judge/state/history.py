@@ -86,10 +86,10 @@ class History(Timeline):
         self._unfollowed = UnlocatedNodes()
         ready_times = None if ahead is None else ahead.ready_times
         self._nodes = NodeTracker(self.line, self.memory, self._index.start, ready_times)
-        self._paced: set[str] = set()
+        self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
-        self._taken: Snapshot | None = None
+        self._last_sampled: Snapshot | None = None
         self._times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
@@ -110,20 +110,24 @@ class History(Timeline):
         elif kind in _NODE_EVENTS:
             getattr(self._nodes, kind)(record)
         elif kind in ("problem", "place"):
-            self._moved(typed(record))
+            self._record_location(typed(record))
         return ()
 
     def _run(self, event: RunEvent) -> None:
+        """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
         if not self._is_ahead:
             self.line.membership = Membership(participants_of(event))
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
-            name: LayerHistory(self.memory, name, of) for name, of in layers.members.items()
+            name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
         }
         self._reported = LayerGraphs(self.roster, layers)
         self._baselines = [(GraphBaselines(self.memory), self.roster.members)] + [
-            (GraphBaselines(memory), tuple(n for n in self.roster.members if n in layers.members[name]))
+            (
+                GraphBaselines(memory),
+                tuple(node for node in self.roster.members if node in layers.members[name]),
+            )
             for name, memory in self.memory.by_layer.items()
         ]
         self.units = event.get("units") or {}
@@ -133,41 +137,48 @@ class History(Timeline):
         self._nodes.record_header(event)
 
     def _steady(self, event: SteadyEvent) -> None:
+        """Record the steady state: measure the graph baselines, and freeze the block intervals."""
         super()._steady(event)
         self._add_steady_state(float(event["zero"]))
-        for pace in self._paces().values():
-            pace.freeze(float(event["zero"]))
-        self._paced = {key for key, pace in self._paces().items() if pace.learned}
+        for estimator in self._estimators().values():
+            estimator.freeze(float(event["zero"]))
+        self._learned_in_steady_state = {
+            key for key, estimator in self._estimators().items() if estimator.learned
+        }
 
     def _add_steady_state(self, t: float) -> None:
+        """Measure the graph baselines of the network and of each layer at a steady state."""
         for baselines, nodes in self._baselines:
             baselines.add_steady_state(t, self.hold_s(), nodes)
 
     def _step(self, event: StepEvent) -> None:
+        """Record a planned occurrence, and make its targets selectable by name."""
         super()._step(event)
-        self._disturbed()
+        self._update_fault_periods()
         self.roster = Roster(
             self.roster.nodes, {**self.roster.hits, **targets_of(self.occurrences[event["trial"]])}
         )
 
-    def _disturbed(self) -> None:
+    def _update_fault_periods(self) -> None:
         """Update the periods that baselines precede, after the set of faults changed."""
         self.memory.faults = sorted(
-            (t.start, inf if t.end is None else t.end) for t in self.occurrences.values()
+            (occurrence.start, inf if occurrence.end is None else occurrence.end)
+            for occurrence in self.occurrences.values()
         )
         if not self._is_ahead:
             record_baseline_period(self.memory.loads, self.occurrences.values(), self.begun)
 
     def _anew(self, event: AnewEvent) -> None:
+        """Begin a new experiment on a running network: take new baselines, and drop forgotten faults."""
         super()._anew(event)
         self._add_steady_state(float(event["t"]))
-        self._disturbed()
-        hits = {
-            name: hit
+        self._update_fault_periods()
+        targets_by_name = {
+            name: nodes
             for occurrence in self.occurrences.values()
-            for name, hit in targets_of(occurrence).items()
+            for name, nodes in targets_of(occurrence).items()
         }
-        self.roster = Roster(self.roster.nodes, hits)
+        self.roster = Roster(self.roster.nodes, targets_by_name)
 
     def roster_at(self, t: float, begun: float, occurrence: str = "") -> Roster:
         """Return the nodes, with the targets that step names select at ``t`` in a window."""
@@ -176,24 +187,28 @@ class History(Timeline):
         return self._step_targets.roster_at(t, begun, occurrence)
 
     def _model(self, event: ModelEvent) -> None:
+        """Record a new desired state. The first fault freezes the block intervals."""
         change = model_of(event)
         if self.zero is not None and change.at < self.memory.first_fault and (change.state or change.events):
             self.memory.first_fault = change.at
-            for pace in self._paces().values():
-                pace.freeze(change.at)
-                pace.disturbed = True
+            for estimator in self._estimators().values():
+                estimator.freeze(change.at)
+                estimator.disturbed = True
         self._nodes.changed(change)
 
     def _audit(self, event: AuditEvent) -> None:
         """Compare the blocks that were read again at the end with all earlier reports."""
         fact, nodes = event["fact"], event["nodes"]
         self.memory.audited.add(fact)
-        self.memory.record(float(event["t"]), [(n, {}, {fact: of["points"]}) for n, of in nodes.items()])
-        for node, of in nodes.items():
-            if not of["points"] and of.get("why"):
-                self.memory.audit_failures[fact, node] = str(of["why"])
+        self.memory.record(
+            float(event["t"]), [(node, {}, {fact: audit["points"]}) for node, audit in nodes.items()]
+        )
+        for node, audit in nodes.items():
+            if not audit["points"] and audit.get("why"):
+                self.memory.audit_failures[fact, node] = str(audit["why"])
 
-    def _moved(self, event: ProblemEvent | PlaceEvent) -> None:
+    def _record_location(self, event: ProblemEvent | PlaceEvent) -> None:
+        """Track a node that moved to another host, or that was found there."""
         self._unfollowed.record(event)
         if event["event"] == "place":
             self._reported.add_addresses(event["node"], event.get("addresses") or ())
@@ -202,18 +217,21 @@ class History(Timeline):
     # -- samples
 
     def _missed(self, event: MissedEvent) -> tuple[Snapshot, ...]:
+        """Return an unobserved snapshot for a missed sample, and nothing for a missed measurement."""
         if event.get("what", "sample") != "sample":
             return ()
         return (self._unobserved_snapshot(float(event["t"])),)
 
     def _unobserved_snapshot(self, t: float) -> Snapshot:
+        """Build the snapshot of a time at which no node was observed, and record the interruption."""
         self.memory.visibility.interrupt(self.memory.looked[1])
-        before = self._taken.nodes if self._taken else {}
+        before = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, before)
         self.snapshot = Snapshot(t, nodes, model=self.line.state(t))
         return self.snapshot
 
     def _sample(self, event: SampleEvent) -> tuple[Snapshot, ...]:
+        """Apply a sample and return its snapshot, preceded by an unobserved one if it ends a sampling gap."""
         t = float(event["t"])
         snapshots = []
         if len(self._times) > 1 and (gap := t - self._times[-1]) > max(GAP * self.memory.sample_s, MIN_GAP_S):
@@ -224,19 +242,19 @@ class History(Timeline):
         self.memory.looked = self.memory.looked[1], t
         if self.first_sample is None:
             self.first_sample = t
-        before = self._taken
-        nodes = self._nodes.apply_sample(event, self.roster.names, before.nodes if before else {})
-        self._taken = Snapshot(
+        previous = self._last_sampled
+        nodes = self._nodes.apply_sample(event, self.roster.names, previous.nodes if previous else {})
+        self._last_sampled = Snapshot(
             t,
             nodes,
-            self._edges(event, "overlay", before.overlay if before else None),
-            self._edges(event, "sockets", before.sockets if before else None),
-            self._seen_reach(event, t),
+            self._edges(event, "overlay", previous.overlay if previous else None),
+            self._edges(event, "sockets", previous.sockets if previous else None),
+            self._current_reach(event, t),
             self.line.state(t),
             self._escaped(float(event.get("swept", t)), t),
-            udp=event.get("udp", before.udp if before else None),
+            udp=event.get("udp", previous.udp if previous else None),
         )
-        self.snapshot = self._hide_unreachable(self._taken)
+        self.snapshot = self._hide_unreachable(self._last_sampled)
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
@@ -244,55 +262,61 @@ class History(Timeline):
         snapshots.append(self.snapshot)
         return tuple(snapshots)
 
-    def _hide_unreachable(self, seen: Snapshot) -> Snapshot:
+    def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
         zero = self.zero or 0.0
-        lost = self._index.outages.excuses(seen.t)
-        if lost is not None:
-            seen = replace(seen, lost=lost.text(zero))
-        elif failed := next((c for c in self._index.commands if c.since <= seen.t <= c.until), None):
-            seen = replace(seen, lost=failed.text, lost_remedy=failed_commands.REMEDY)
+        host_loss = self._index.outages.excuses(snapshot.t)
+        if host_loss is not None:
+            snapshot = replace(snapshot, lost=host_loss.text(zero))
+        elif failed := next(
+            (command for command in self._index.commands if command.since <= snapshot.t <= command.until),
+            None,
+        ):
+            snapshot = replace(snapshot, lost=failed.text, lost_remedy=failed_commands.REMEDY)
         hidden = {
-            n.name: o.text(zero)
-            for n in (self.roster.nodes if any(self._index.outages) else ())
-            if (o := self._index.outages.hides(n.host, seen.t))
+            node.name: outage.text(zero)
+            for node in (self.roster.nodes if any(self._index.outages) else ())
+            if (outage := self._index.outages.hides(node.host, snapshot.t))
         }
-        for name, why in self._unfollowed.reasons().items():
-            view = seen.nodes.get(name)
-            if view and why and (view.status, view.answers) == ("running", False):
-                hidden.setdefault(name, why)
+        for name, reason in self._unfollowed.reasons().items():
+            view = snapshot.nodes.get(name)
+            if view and reason and (view.status, view.answers) == ("running", False):
+                hidden.setdefault(name, reason)
         for name in hidden:
             self.memory.visibility.interrupt(self.memory.looked[0], node=name)
         for name in self._hidden - hidden.keys():
-            if seen.nodes[name].answers:
-                self.memory.visibility.resume(seen.t, node=name)
+            if snapshot.nodes[name].answers:
+                self.memory.visibility.resume(snapshot.t, node=name)
         self._hidden = set(hidden)
         if not hidden:
-            return seen
-        nodes = dict(seen.nodes)
-        for name, why in hidden.items():
-            nodes[name] = nodes[name]._replace(answers=None, why=why)
-        return replace(seen, nodes=nodes, overlay=None, sockets=None, reach=None)
+            return snapshot
+        nodes = dict(snapshot.nodes)
+        for name, reason in hidden.items():
+            nodes[name] = nodes[name]._replace(answers=None, why=reason)
+        return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
 
     def _escaped(self, start: float, end: float) -> frozenset[str]:
         """Return the nodes to which active faults temporarily did not apply in the time range."""
         return frozenset(
-            str(e["node"])
-            for e in self._index.places
-            if (leaked_s := float(e.get("leaked_s") or 0.0)) and e["t"] >= start and e["t"] - leaked_s <= end
+            str(event["node"])
+            for event in self._index.places
+            if (leaked_s := float(event.get("leaked_s") or 0.0))
+            and event["t"] >= start
+            and event["t"] - leaked_s <= end
         )
 
-    def _seen_reach(self, event: SampleEvent, t: float) -> graph_algorithms.Reach | None:
+    def _current_reach(self, event: SampleEvent, t: float) -> graph_algorithms.Reach | None:
         """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
         if event.get("reach"):
             self._reach = graph_algorithms.as_reach(event["reach"])
-        cuts = [s.get("cuts") for s in self.line.states(float(event.get("swept", t)), t)]
-        return None if any(c != cuts[0] for c in cuts) else self._reach
+        cuts = [state.get("cuts") for state in self.line.states(float(event.get("swept", t)), t)]
+        return None if any(state_cuts != cuts[0] for state_cuts in cuts) else self._reach
 
     @staticmethod
     def _edges(
         event: SampleEvent, kind: str, before: graph_algorithms.Edges | None
     ) -> graph_algorithms.Edges | None:
+        """Return one graph of a sample: the new edges, ``before`` if unchanged, or None if unobserved."""
         graph = event.get("graph", {})
         if graph is None:  # The graph could not be observed.
             return None
@@ -303,41 +327,50 @@ class History(Timeline):
     # -- learned values
 
     def _sampling_interval_s(self) -> float:
+        """Return the median time between the recent samples; 0.5 s until there are two."""
         times = list(self._times)
         gaps = [b - a for a, b in itertools.pairwise(times)]
         return statistics.median(gaps) if gaps else 0.5
 
-    def _paces(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
+    def _estimators(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
         """Return the estimators of the network and of each layer, keyed like ``hindsight``."""
         selected = None if facts is None else set(facts)
         return {
-            memory.prefix + fact: pace
+            memory.prefix + fact: estimator
             for memory in self.memory.with_layers()
-            for fact, pace in memory.paces.items()
+            for fact, estimator in memory.paces.items()
             if selected is None or fact in selected
         }
 
     def interval_s(self) -> float | None:
         """Return the block interval observed so far, or None if there were too few blocks."""
-        chains = (map(of.paces.get, CHAIN_FACTS) for of in self.memory.by_layer.values() or (self.memory,))
-        known = (next(filter(None, paces), None) for paces in chains)
+        chains = (
+            map(memory.paces.get, CHAIN_FACTS) for memory in self.memory.by_layer.values() or (self.memory,)
+        )
+        estimators = (next(filter(None, candidates), None) for candidates in chains)
         return max(
-            (interval.unit_s for pace in known if pace and (interval := pace.interval())), default=None
+            (interval.unit_s for estimator in estimators if estimator and (interval := estimator.interval())),
+            default=None,
         )
 
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
         """Return the intervals of these facts that became known only after the steady state."""
-        paces = ((key, pace) for key, pace in self._paces(facts).items() if key not in self._paced)
+        estimators = (
+            (key, estimator)
+            for key, estimator in self._estimators(facts).items()
+            if key not in self._learned_in_steady_state
+        )
         return {
             key: interval
-            for key, pace in paces
-            if (interval := self.memory.hindsight.get(key) or pace.interval())
+            for key, estimator in estimators
+            if (interval := self.memory.hindsight.get(key) or estimator.interval())
         }
 
     def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:
         """Return the longest natural gap of each fact that the whole run shows to rise irregularly."""
         gaps = {
-            key: pace.longest_gap_in_run_s(self.memory.sample_s) for key, pace in self._paces(facts).items()
+            key: estimator.longest_gap_in_run_s(self.memory.sample_s)
+            for key, estimator in self._estimators(facts).items()
         }
         return {fact: gap_s for fact, gap_s in gaps.items() if gap_s}
 
@@ -346,7 +379,7 @@ class History(Timeline):
 
         Use the value learned in the steady state, otherwise the larger of 3 s and 3 block intervals.
         """
-        known = self.learnt.get("hold_s")
-        if isinstance(known, int | float):
-            return float(known)
+        learned = self.learnt.get("hold_s")
+        if isinstance(learned, int | float):
+            return float(learned)
         return max(HOLD_S, INTERVALS * (self.interval_s() or 0.0))

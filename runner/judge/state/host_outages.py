@@ -27,8 +27,8 @@ class Outage:
     def text(self, zero: float) -> str:
         """Describe the outage, with times on the timeline."""
         until = "on" if self.back is None else f"to {self.back - zero:.1f} s"
-        why = f": {self.why}" if self.why else ""
-        return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{why}"
+        detail = f": {self.why}" if self.why else ""
+        return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{detail}"
 
 
 class Outages:
@@ -39,14 +39,14 @@ class Outages:
 
     def __iter__(self) -> Iterator[Outage]:
         """Yield the outages that affect the verdict: hosts that were lost or never reconnected."""
-        return (o for o in self._all.values() if o.why or o.back is None)
+        return (outage for outage in self._all.values() if outage.why or outage.back is None)
 
     def record(self, event: LinkEvent) -> None:
         """Record a ``link`` event. A later event for the same outage updates it."""
         host, since, back = str(event["host"]), float(event["lost"]), event.get("back")
-        before = self._all.get((host, since))
-        why = str(event.get("why") or (before.why if before else ""))
-        self._all[host, since] = Outage(host, since, None if back is None else float(back), why)
+        earlier = self._all.get((host, since))
+        reason = str(event.get("why") or (earlier.why if earlier else ""))
+        self._all[host, since] = Outage(host, since, None if back is None else float(back), reason)
 
     def hides(self, host: str, t: float) -> Outage | None:
         """Return the outage that makes a host's nodes unobservable at ``t``, if any.
@@ -54,12 +54,17 @@ class Outages:
         A temporary loss of the agent connection hides nothing, because its events are delivered later.
         """
         return next(
-            (o for o in self if o.host == host and o.since <= t and (o.back is None or t < o.back)), None
+            (
+                outage
+                for outage in self
+                if outage.host == host and outage.since <= t and (outage.back is None or t < outage.back)
+            ),
+            None,
         )
 
     def excuses(self, t: float) -> Outage | None:
         """Return a host loss up to ``t``, if any. It may affect the network for the rest of the run."""
-        return next((o for o in self if o.why and o.since <= t), None)
+        return next((outage for outage in self if outage.why and outage.since <= t), None)
 
 
 class UnlocatedNodes:
@@ -69,21 +74,23 @@ class UnlocatedNodes:
     """
 
     def __init__(self) -> None:
-        self._of: dict[str, tuple[float, str, str]] = {}
+        self._missing: dict[str, tuple[float, str, str]] = {}
 
     def record(self, event: ProblemEvent | PlaceEvent) -> None:
         """Mark a node as missing on an ``unseen`` problem event, and as found on a ``place`` event."""
         node = event.get("node")
         if event["event"] == "problem":
             if node and event.get("unseen"):
-                self._of.setdefault(node, (float(event["t"]), str(event.get("host")), str(event["text"])))
-        elif node in self._of and (event.get("pids") or event.get("host") == self._of[node][1]):
-            del self._of[node]
+                self._missing.setdefault(
+                    node, (float(event["t"]), str(event.get("host")), str(event["text"]))
+                )
+        elif node in self._missing and (event.get("pids") or event.get("host") == self._missing[node][1]):
+            del self._missing[node]
 
     def since(self, node: str) -> float | None:
         """Return the time since which a node is unobservable, or None if it has been found."""
-        return self._of[node][0] if node in self._of else None
+        return self._missing[node][0] if node in self._missing else None
 
     def reasons(self) -> dict[str, str]:
         """Return the nodes not yet found, with the reasons."""
-        return {node: why for node, (_, _, why) in self._of.items()}
+        return {node: reason for node, (_, _, reason) in self._missing.items()}

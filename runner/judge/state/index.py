@@ -103,12 +103,12 @@ class JournalIndex(Timeline):
     """The sample times, excluding missed samples."""
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
-    _new: dict[str, float] = field(default_factory=dict)
+    _version_due: dict[str, float] = field(default_factory=dict)
     looks: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""
     _process_sample_times: dict[str, list[float]] = field(default_factory=dict)
     """Per host, the times at which its processes were sampled."""
-    _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
+    _extra_samples: dict[str, list[ProcessSample]] = field(default_factory=dict)
     ready_times: dict[str, list[float]] = field(default_factory=dict)
     """Node → the times at which its readiness check passed."""
     containers: list[node_events.ContainerEvent | node_events.ContainerGapEvent] = field(default_factory=list)
@@ -116,7 +116,7 @@ class JournalIndex(Timeline):
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
-        return sorted([*self.looks.get(node, ()), *self._between.get(node, ())], key=lambda s: s.t)
+        return sorted([*self.looks.get(node, ()), *self._extra_samples.get(node, ())], key=lambda s: s.t)
 
     def settle(self) -> None:
         """Finalize the index after the last event.
@@ -124,23 +124,25 @@ class JournalIndex(Timeline):
         Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
         """
         for node in self.nodes:
-            ends = [o.since for o in self.outages if o.host == node.host]
+            outage_starts = [outage.since for outage in self.outages if outage.host == node.host]
             lost_at = self.unfollowed.since(node.name)
-            since = min([*ends, *([] if lost_at is None else [lost_at])], default=None)
+            since = min([*outage_starts, *([] if lost_at is None else [lost_at])], default=None)
             if since is None:
                 continue
             self.hidden[node.name] = since
             if node.name in self.looks:
                 self.looks[node.name].until = since
-            between = self._between.get(node.name, [])
+            between = self._extra_samples.get(node.name, [])
             between[:] = [sample for sample in between if sample.t < since]
         for item in (*self.beats.items(), *self.port_beats.items()):
             (a, b, *_), beats = item
-            since = min((self.hidden[n] for n in (a, b) if n in self.hidden), default=None)
+            since = min(
+                (self.hidden[pair_node] for pair_node in (a, b) if pair_node in self.hidden), default=None
+            )
             if since is not None:
                 beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
 
-        problems = (e for e in self.problems if self.end is None or e["t"] <= self.end["t"])
+        problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
         self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
         for replies in self.replies.values():
             replies.until = self.closed
@@ -152,7 +154,7 @@ class JournalIndex(Timeline):
 
         If so, the node entries of the next sample matter only if they contain a version.
         """
-        return self.reports.keys().isdisjoint(self._new)
+        return self.reports.keys().isdisjoint(self._version_due)
 
     def feed(self, event: Event) -> None:
         """Index one event."""
@@ -168,11 +170,13 @@ class JournalIndex(Timeline):
             getattr(self, f"_{kind}")(event)
 
     def _started(self, event: node_events.StartedEvent) -> None:
-        self._new[event["node"]] = float(event["t"]) + SETTLED_S
+        """Note when a started node's version must be recorded again, even if it is unchanged."""
+        self._version_due[event["node"]] = float(event["t"]) + SETTLED_S
 
     def _run(self, event: run.RunEvent) -> None:
+        """Index the journal's header: the nodes, their hosts, and those that a step will start."""
         self.header = event
-        self.line.waiting = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("waits"))
+        self.line.waiting = frozenset(entry["name"] for entry in event.get("nodes", ()) if entry.get("waits"))
         self.line.membership = Membership(participants_of(event))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
@@ -187,16 +191,21 @@ class JournalIndex(Timeline):
         self.check_origins[event["name"]] = event.get("origin")
 
     def _anew(self, event: run.AnewEvent) -> None:
+        """Begin a new experiment, dropping the measurements of the forgotten occurrences."""
         if self.end is not None:
             return  # The judged run had already ended.
         super()._anew(event)
         forgotten = event["forgotten"]
-        self.streams = [e for e in self.streams if e.get("trial") not in forgotten]
+        self.streams = [
+            measurement for measurement in self.streams if measurement.get("trial") not in forgotten
+        ]
         self.pending_nat_checks = {
-            name: n for name, n in self.pending_nat_checks.items() if name not in forgotten
+            name: count for name, count in self.pending_nat_checks.items() if name not in forgotten
         }
-        self.links = [e for e in self.links if e.get("trial") not in forgotten]
-        self.resets = [e for e in self.resets if e.get("trial") not in forgotten]
+        self.links = [measurement for measurement in self.links if measurement.get("trial") not in forgotten]
+        self.resets = [
+            measurement for measurement in self.resets if measurement.get("trial") not in forgotten
+        ]
 
     def _step(self, event: run.StepEvent) -> None:
         # Ignore faults injected into a network that was kept running after the judged run ended.
@@ -210,10 +219,12 @@ class JournalIndex(Timeline):
         self.line.membership.record(event)
 
     def _beat(self, event: evidence.BeatEvent) -> None:
+        """Record that the heartbeats of a node pair stopped or resumed."""
         a, b = event["pair"]
         self.beats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
 
     def _port_beat(self, event: evidence.PortBeatEvent) -> None:
+        """Record that the probes of one port stopped or resumed."""
         a, b = event["pair"]
         key = (a, b, event["port"], event["way"])
         self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
@@ -222,22 +233,23 @@ class JournalIndex(Timeline):
         self.sweeps.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
+        """Index a sample's time, versions, process states and reachability scan."""
         t = float(event["t"])
         self.samples.append(t)
         for node, entry in (event.get("nodes") or {}).items():
             facts = entry.get("facts") or {}
-            if "version" in facts or node in self._new:
-                self._report(t, node, facts)
-        self._look(t, event)
-        swept = float(event.get("swept", t))
+            if "version" in facts or node in self._version_due:
+                self._record_version(t, node, facts)
+        self._record_processes(t, event)
+        scan_time = float(event.get("swept", t))
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
             return  # Reachability was derived from heartbeats, which already count as evidence.
         if event.get("reach"):
             self._last_reach = as_reach(event["reach"])
-        if self._last_reach is not None and (not self.sweeps or self.sweeps[-1][0] != swept):
-            self.sweeps.append((swept, self._last_reach))
+        if self._last_reach is not None and (not self.sweeps or self.sweeps[-1][0] != scan_time):
+            self.sweeps.append((scan_time, self._last_reach))
 
-    def _look(self, t: float, event: SampleEvent) -> None:
+    def _record_processes(self, t: float, event: SampleEvent) -> None:
         """Record process states. A sample from one host covers only that host's nodes."""
         states, start_times = event.get("processes") or {}, event.get("born") or {}
         for host, times in self._process_sample_times.items():
@@ -254,7 +266,7 @@ class JournalIndex(Timeline):
                 samples = self.looks[node.name] = ProcessSamples(self._process_sample_times[node.host])
             samples.add(states.get(node.name), start_times.get(node.name, samples.born))
 
-    def _report(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
+    def _record_version(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
         """Record a node's version.
 
         Samples contain only changed facts. A responding node always has some, so any fact confirms an
@@ -264,17 +276,19 @@ class JournalIndex(Timeline):
         version = facts.get("version", reports[-1][1] if reports and facts else None)
         if version is None:
             return
-        if not reports or reports[-1][1] != str(version) or t >= self._new.get(node, float("inf")):
+        if not reports or reports[-1][1] != str(version) or t >= self._version_due.get(node, float("inf")):
             self.reports.setdefault(node, []).append((t, str(version)))
-            if t >= self._new.get(node, float("inf")):
-                del self._new[node]
+            if t >= self._version_due.get(node, float("inf")):
+                del self._version_due[node]
 
     def _processes(self, event: evidence.ProcessesEvent) -> None:
+        """Record the process states that were sampled between two regular samples."""
         t = float(event.get("at", event["t"]))
         for node, state in (event.get("nodes") or {}).items():
-            self._between.setdefault(node, []).append(ProcessSample(t, state, None))
+            self._extra_samples.setdefault(node, []).append(ProcessSample(t, state, None))
 
     def _nat_check(self, event: evidence.NatCheckEvent) -> None:
+        """Count the NAT checks that an occurrence still awaits."""
         pending = self.pending_nat_checks.get(event["trial"], 0)
         self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
@@ -310,6 +324,7 @@ class JournalIndex(Timeline):
         self.blind.append((float(event["from"]), float(event["to"])))
 
     def _host_stall(self, event: evidence.HostStallEvent) -> None:
+        """Drop a stall without duration or lost time. ``feed`` has just appended it."""
         if not (float(event["to"]) > float(event["from"]) and float(event["lost_s"]) > 0):
             self.stalls.pop()
 
@@ -331,12 +346,12 @@ class JournalIndex(Timeline):
     @property
     def command_failures(self) -> list[str]:
         """The descriptions of the stop and start commands that failed or timed out."""
-        return [one.text for one in self.commands if not one.is_pending]
+        return [command.text for command in self.commands if not command.is_pending]
 
     @property
     def left_behind(self) -> list[str]:
         """The objects that the final heal could not undo."""
-        return [str(one) for one in self.healed.get("left") or ()] if self.healed else []
+        return [str(item) for item in self.healed.get("left") or ()] if self.healed else []
 
     @property
     def start(self) -> float:
@@ -359,7 +374,7 @@ class JournalIndex(Timeline):
     @property
     def healing(self) -> float:
         """The start of the final heal. An open-ended fault is active until then."""
-        return min([self.closed, *(float(h["t"]) for h in self.heals)])
+        return min([self.closed, *(float(heal["t"]) for heal in self.heals)])
 
     @property
     def end_reason(self) -> str:

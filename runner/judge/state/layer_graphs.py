@@ -33,7 +33,9 @@ class LayerGraphs:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
         if not self._trackers:
             return self._all_layers.update(nodes, facts, t)
-        lists = {list_fact(f.partition(":")[2]) for f in facts if f.startswith((PREFIX, ERROR_PREFIX))}
+        lists = {
+            list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))
+        }
         layered = lists & self._layers.facts
         parts = [
             tracker.update({name: node for name, node in nodes.items() if name in members}, layered, t)
@@ -44,12 +46,14 @@ class LayerGraphs:
 
     def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
         """Return the union of the layers' graphs: the same object for as long as they are unchanged."""
-        before = self._joined.get(name)
-        if before is None or any(a is not b for a, b in zip(before[0], parts, strict=True)):
+        cached = self._joined.get(name)
+        if cached is None or any(old is not new for old, new in zip(cached[0], parts, strict=True)):
             lists: dict[str, frozenset[str]] = {}
             for node, peers in (item for part in parts for item in part.lists.items()):
                 lists[node] = lists.get(node, frozenset()) | peers
-            unknown = {node: why for part in parts for node, why in part.unknown.items() if node not in lists}
+            unknown = {
+                node: reason for part in parts for node, reason in part.unknown.items() if node not in lists
+            }
             one_sided = {pair: since for part in parts for pair, since in part.one_sided.items()}
             self._joined[name] = parts, ReportedGraph(lists, unknown, one_sided)
         return self._joined[name][1]

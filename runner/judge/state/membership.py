@@ -40,7 +40,7 @@ class Membership:
     def __init__(self, participants: Participants | None = None) -> None:
         self._participants = participants or Participants()
         self._changes: dict[int, _Change] = {}
-        self._known: dict[tuple[int, int], Members] = {}
+        self._cache: dict[tuple[int, int], Members] = {}
         self.times: list[float] = []
         """The times at which the possible membership changes, in ascending order."""
         self.occurrences: set[str] = set()
@@ -64,9 +64,9 @@ class Membership:
     def at(self, t: float) -> Members:
         """Return the possible membership at ``t``."""
         key = bisect_right(self.times, t), len(self.times)
-        if key not in self._known:
-            self._known[key] = self._members(t)
-        return self._known[key]
+        if key not in self._cache:
+            self._cache[key] = self._members(t)
+        return self._cache[key]
 
     def away(self, start: float, end: float) -> set[str]:
         """Return the nodes that may have left at some time in ``[start, end]``."""
@@ -74,15 +74,22 @@ class Membership:
         return {node for t in (start, *times) for node in self.at(t).away}
 
     def _members(self, t: float) -> Members:
+        """Compute each changed node's lowest and highest possible stake at ``t``, and who may have left."""
         sent = [change for change in self._changes.values() if change.sent <= t]
         lowest, highest, away = {}, {}, set()
         for node in {node for change in sent for node in change.nodes}:
-            own = [change for change in sent if node in change.nodes]
+            node_changes = [change for change in sent if node in change.nodes]
             # A success replaces only the changes that had succeeded before it was sent.
-            latest = max((change.sent for change in own if change.done <= t), default=-inf)
-            possible = [change for change in own if change.done > latest or change.sent >= latest]
+            last_success_sent = max(
+                (change.sent for change in node_changes if change.done <= t), default=-inf
+            )
+            possible = [
+                change
+                for change in node_changes
+                if change.done > last_success_sent or change.sent >= last_success_sent
+            ]
             stakes = [change.stake for change in possible]
-            stakes += [self._participants.stake([node])] if latest == -inf else []
+            stakes += [self._participants.stake([node])] if last_success_sent == -inf else []
             lowest[node], highest[node] = min(stakes), max(stakes)
             if any(change.leaves for change in possible):
                 away.add(node)

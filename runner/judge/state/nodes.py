@@ -63,27 +63,29 @@ class ParsedEntry(NamedTuple):
             removed = {name: None for name in before if name not in (changed or ())}
             changed = {**removed, **(changed or NOTHING)}
         facts = {**before, **changed} if changed else before
-        why = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
-        shown, requested = facts.get("clock_error"), entry.get("observed") or NOTHING
-        toggled = [name for name, v in (changed or NOTHING).items() if v is None or before.get(name) is None]
+        reason = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
+        clock_error, requested = facts.get("clock_error"), entry.get("observed") or NOTHING
+        toggled = [
+            name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
+        ]
         if facts.get("height") is None:
             if changed and "head" in changed:
                 changed = _with_height(changed)
                 toggled += ["height"] if "head" in toggled else []
             if "head" in requested:
                 requested = {**requested, "height": requested["head"]}
-        routine = (changed or points) and why is None and not (toggled or requested)
+        is_routine = (changed or points) and reason is None and not (toggled or requested)
         return cls(
             facts,
             changed or NOTHING,
             points or NOTHING,
             bool(changed or points),
             entry.get("answers", ...),
-            why,
+            reason,
             entry.get("response", "none"),
-            shown if isinstance(shown, NUMBERS) else None,
+            clock_error if isinstance(clock_error, NUMBERS) else None,
             requested,
-            (shown + STALE_S if isinstance(shown, NUMBERS) else inf) if routine else -inf,
+            (clock_error + STALE_S if isinstance(clock_error, NUMBERS) else inf) if is_routine else -inf,
             toggled,
             "confirmed" in entry,
             entry.get("fact_errors"),
@@ -115,11 +117,11 @@ class NodeTracker:
         self._memory = memory
         self._starting: dict[str, float] = {}
         self._replacing: set[str] = set()
-        self._ending: set[str] = set()
+        self._awaiting_exit: set[str] = set()
         """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
-        self._renewed: set[str] = set()
+        self._just_restarted: set[str] = set()
         """Nodes restarted around the time of the latest sample."""
-        self._out: set[str] = set()
+        self._commanded_out: set[str] = set()
         self._grace_used_s: dict[str, float] = {}
         """The start-up grace that each node has used without responding."""
         self._away: set[str] = set()
@@ -134,18 +136,20 @@ class NodeTracker:
         """Per node, the reason why some of its queries fail."""
         self._unready: dict[str, str] = {}
         """Nodes whose readiness check has not passed since their start, with the reason."""
-        self._checked: frozenset[str] = frozenset()
+        self._with_ready_check: frozenset[str] = frozenset()
         """Nodes that have a readiness check."""
         self._responsive: dict[str, bool | None] = {}
         """The last reported responsiveness of each node. Samples contain only changes."""
-        self._usual: dict[str, float] = {}
+        self._usual_offsets: dict[str, float] = {}
         """Each node's clock offset at its first response, in seconds."""
 
     # -- events
 
     def record_header(self, event: RunEvent) -> None:
         """Record which nodes of a ``run`` event have a readiness check."""
-        self._checked = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("ready"))
+        self._with_ready_check = frozenset(
+            node["name"] for node in event.get("nodes", ()) if node.get("ready")
+        )
         self._grace.record_header(event)
 
     def ready(self, event: ReadyEvent) -> None:
@@ -158,23 +162,23 @@ class NodeTracker:
 
     def down(self, event: DownEvent | ExitedEvent) -> None:
         """Record that a node's process ended."""
-        self._ending.discard(event["node"])
+        self._awaiting_exit.discard(event["node"])
         expected = event.get("event") == "down" or bool(event.get("expected"))
         self._grace.stopped(event["node"], float(event["t"]), expected=expected)
-        if event["node"] in self._checked:
+        if event["node"] in self._with_ready_check:
             self._unready[event["node"]] = "its readiness check has not passed since it exited"
 
     def changed(self, change: AppliedState) -> None:
         """Record the nodes that a model change wipes or restarts."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
         renewed = self._line.restarted(nextafter(change.at, -inf), change.at)
-        self._ending |= renewed
+        self._awaiting_exit |= renewed
         self._starting |= dict.fromkeys(renewed, change.at)
 
     def started(self, event: StartedEvent) -> None:
         """Record that a node's process started."""
         node = event["node"]
-        self._ending.discard(node)
+        self._awaiting_exit.discard(node)
         if node not in self._started:
             self._started[node] = float(event["t"])
             self._settled.clear()
@@ -200,14 +204,14 @@ class NodeTracker:
         """Return the view of every node at a time without a sample."""
         commanded = self._commanded_status(t)
         return {
-            n: NodeView(
-                n,
-                self._status(n, t, commanded.get(n, "running"), None),
+            name: NodeView(
+                name,
+                self._status(name, t, commanded.get(name, "running"), None),
                 None,
-                before[n].facts if n in before else {},
+                before[name].facts if name in before else {},
                 "not observed",
             )
-            for n in names
+            for name in names
         }
 
     def apply_sample(
@@ -216,17 +220,24 @@ class NodeTracker:
         """Apply a sample, which contains only changes, and return the view of every node."""
         t, entries, is_key_frame = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
         commanded = self._commanded_status(t)
-        self._renewed = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
+        self._just_restarted = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
         states = self._line.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
-        busy = bool(commanded or self._renewed or self._out or self._starting or self._unready or self._away)
-        busy = busy or bool(self._grace.judged)
+        has_transitions = bool(
+            commanded
+            or self._just_restarted
+            or self._commanded_out
+            or self._starting
+            or self._unready
+            or self._away
+        )
+        has_transitions = has_transitions or bool(self._grace.judged)
         views: dict[str, NodeView] = {}
         changes: list[Change] = []
         cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
-        self._take_logged_values(t, event)
-        is_quiet = not (busy or clocks or self._wiped)
+        self._record_logged_values(t, event)
+        is_quiet = not (has_transitions or clocks or self._wiped)
         for name in names:
             view, entry = before.get(name), entries.get(name)
             if view is None:
@@ -236,30 +247,35 @@ class NodeTracker:
                 parsed = cache.get(cache_key) or cache.setdefault(
                     cache_key, ParsedEntry.of(view.facts, entry, key=is_key_frame)
                 )
-                if is_quiet and view.answers and self._usual.get(name, inf) <= parsed.routine_up_to:
-                    # Nearly every entry only updates values; this is '_take' without its calls.
+                if is_quiet and view.answers and self._usual_offsets.get(name, inf) <= parsed.routine_up_to:
+                    # Nearly every entry only updates values; this is '_apply_entry' without its calls.
                     changes.append((name, parsed.changed, parsed.points))
                     view = tuple.__new__(
                         NodeView,
                         (name, view.status, True, parsed.facts, view.why, view.unready, "none", "none"),
                     )
                 else:
-                    view = self._take(t, view, parsed, clocks, changes)
-            if busy or name not in self._settled or view.status != "running" or view.unready is not None:
-                view = self._by_model(t, view, commanded.get(name, "running"))
+                    view = self._apply_entry(t, view, parsed, clocks, changes)
+            if (
+                has_transitions
+                or name not in self._settled
+                or view.status != "running"
+                or view.unready is not None
+            ):
+                view = self._with_model_status(t, view, commanded.get(name, "running"))
             views[name] = view
         self._memory.record(t, changes)
         for fact, heights in (event.get("unchained") or {}).items():
             for ledgers in (
                 memory.ledgers for memory in self._memory.with_layers() if fact in memory.ledgers
             ):
-                ledgers[fact].unchained.update((height, listed) for height, listed in heights)
+                ledgers[fact].unchained.update((height, list_length) for height, list_length in heights)
         if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
         return views
 
-    def _by_model(self, t: float, view: NodeView, commanded: str) -> NodeView:
+    def _with_model_status(self, t: float, view: NodeView, commanded: str) -> NodeView:
         """Update a node's view with its commanded status and readiness."""
         name = view.name
         status = self._status(name, t, commanded, view)
@@ -271,14 +287,14 @@ class NodeTracker:
             return view
         return view._replace(status=status, unready=unready, grace=grace)
 
-    def _take(
+    def _apply_entry(
         self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
     ) -> NodeView:
         """Return a node's view with its entry applied, and append new values to ``changes``."""
         name, last_answers = old.name, self._responsive.get(old.name)
         answers = last_answers if parsed.answers is ... else parsed.answers
         if last_answers is not True or not answers or self._starting:
-            self._answers(t, name, answers)
+            self._record_responsiveness(t, name, answers)
         if self._wiped and answers and self._has_lost_its_disk(name, t):
             del self._wiped[name]
             self._memory.forget(name)
@@ -286,16 +302,16 @@ class NodeTracker:
         elif parsed.is_new:
             changes.append((name, parsed.changed, parsed.points))
         if parsed.toggled or parsed.requested:
-            self._date_facts(t, name, parsed)
+            self._record_fact_visibility(t, name, parsed)
         if parsed.why is not None:
             self._failure_reasons[name] = parsed.why
             self._memory.fact_errors[name] = parsed.fact_errors
         reason = self._failure_reasons.get(name, "")
         if answers and (offset := parsed.clock_error) is not None:
-            usual_offset = self._usual.get(name)
+            usual_offset = self._usual_offsets.get(name)
             # Without a clock fault, check only clocks that lag far behind their usual offset.
             if clocks or usual_offset is None or usual_offset - offset > STALE_S:
-                age_s = self._age(t, name, offset, clocks)
+                age_s = self._response_age_s(t, name, offset, clocks)
                 if age_s > STALE_S:
                     # A stale response proves nothing about the node's current state.
                     answers, reason = (
@@ -303,7 +319,7 @@ class NodeTracker:
                         f"its response is {age_s:.0f} s old, or its clock is that far behind",
                     )
         if answers is not old.answers:
-            self._date_response(t, name, answers)
+            self._record_node_visibility(t, name, answers)
         response = old.response if parsed.why is None else parsed.response
         return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
@@ -313,22 +329,25 @@ class NodeTracker:
             return False
         if self._has_restarted_empty(node, t):
             return True
-        is_old = node in self._ending or t < self._starting.get(node, t)
+        is_old = node in self._awaiting_exit or t < self._starting.get(node, t)
         return not is_old and self._line.status(t, node) != "down"
 
     def _has_restarted_empty(self, node: str, t: float) -> bool:
+        """Return whether a node has restarted between its wipe and ``t``."""
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
-    def _take_logged_values(self, t: float, event: SampleEvent) -> None:
+    def _record_logged_values(self, t: float, event: SampleEvent) -> None:
         """Record the log lines' values that precede the sample's own facts."""
         lines = event.get("logged") or {}
         # Around a wipe, the lines of the old process cannot be told from those of the new one.
-        usable = {node: of for node, of in lines.items() if not self._has_restarted_empty(node, inf)}
+        usable = {
+            node: node_lines for node, node_lines in lines.items() if not self._has_restarted_empty(node, inf)
+        }
         self._memory.record_logged(t, usable)
         for node, facts in (event.get("skipped") or {}).items():
             self._memory.skipped_lines |= {(fact, node): t for fact in facts}
 
-    def _date_facts(self, t: float, node: str, parsed: ParsedEntry) -> None:
+    def _record_fact_visibility(self, t: float, node: str, parsed: ParsedEntry) -> None:
         """Record when facts were polled, and when they appeared or disappeared."""
         visibility = self._memory.visibility
         visibility.polled(t, node, parsed.requested)
@@ -342,7 +361,7 @@ class NodeTracker:
                     visibility.interrupt(due, node=node, fact=fact)
             visibility.resume(t, node=node, fact=fact)
 
-    def _date_response(self, t: float, node: str, answers: bool | None) -> None:
+    def _record_node_visibility(self, t: float, node: str, answers: bool | None) -> None:
         """Record that a node has begun or ceased to respond."""
         visibility, previous = self._memory.visibility, self._memory.looked[0]
         if answers:
@@ -354,7 +373,7 @@ class NodeTracker:
         else:
             visibility.silent.pop(node, None)
 
-    def _answers(self, t: float, node: str, answers: bool | None) -> None:
+    def _record_responsiveness(self, t: float, node: str, answers: bool | None) -> None:
         """Record whether a node responds."""
         self._responsive[node] = answers
         if answers:
@@ -363,16 +382,16 @@ class NodeTracker:
             if node in self._starting and self._is_back(node, t):
                 self._grace.begin_judging(node, self._starting.pop(node))
 
-    def _age(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
+    def _response_age_s(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
         """Return the age of a response in seconds, estimated from the clock offset that it shows."""
         node_clocks = [state.get(node) for state in clocks] if clocks else ()
         if not node_clocks or not any(node_clocks):
-            return self._usual.setdefault(node, offset) - offset
+            return self._usual_offsets.setdefault(node, offset) - offset
         times = (t - 1.0, t - 0.5, t)
         expected = min(
             ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in node_clocks for at in times
         )
-        return expected + self._usual.get(node, 0.0) - offset
+        return expected + self._usual_offsets.get(node, 0.0) - offset
 
     def _horizon(self, t: float) -> float:
         """Return the time of the latest fault change whose effect a sample may already show."""
@@ -390,18 +409,19 @@ class NodeTracker:
         return commanded
 
     def _status(self, node: str, t: float, commanded: str, view: NodeView | None) -> str:
+        """Return a node's status (running, starting, paused or down), and update its start-up grace."""
         if commanded != "running":
             self._note_stop(node, t, commanded)
             return commanded
-        if node in self._out:
-            self._out.discard(node)
+        if node in self._commanded_out:
+            self._commanded_out.discard(node)
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
-        if node in self._renewed and view is not None and not view.answers:
+        if node in self._just_restarted and view is not None and not view.answers:
             return "starting"
-        begun = self._started.get(node)
-        if begun is not None and t < begun + AFTERWARDS_S:
+        first_started = self._started.get(node)
+        if first_started is not None and t < first_started + AFTERWARDS_S:
             return "down"  # The sample was taken before or during the start.
-        if self._started and begun is None and node not in self._answered:
+        if self._started and first_started is None and node not in self._answered:
             return "down"  # A later step starts this node.
         if node in self._replacing:
             return "starting"
@@ -412,7 +432,7 @@ class NodeTracker:
             if answers_again:
                 self._grace_used_s.pop(node, None)
             self._grace.begin_judging(node, self._starting.pop(node))
-            self._ending.discard(node)
+            self._awaiting_exit.discard(node)
         self._settled.add(node)
         return "running"
 
@@ -420,9 +440,9 @@ class NodeTracker:
         """Record a stop. A paused process that has not responded since its last stop gets no new grace."""
         if status != "paused":
             self._grace_used_s.pop(node, None)
-        elif node not in self._out and node in self._grace_used_s:
+        elif node not in self._commanded_out and node in self._grace_used_s:
             self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - self._starting.get(node, -inf)
-        self._out.add(node)
+        self._commanded_out.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
         """Check whether a response at ``t`` is from the node after its restart.
@@ -430,9 +450,10 @@ class NodeTracker:
         Samples are journaled later than they are taken. In earlier journals, only a ready node counts.
         """
         is_exempt = node in self._unready and node not in self._grace.limits
-        return not (is_exempt or node in self._ending) and t >= self._starting.get(node, t)
+        return not (is_exempt or node in self._awaiting_exit) and t >= self._starting.get(node, t)
 
     def _note_down(self, node: str, t: float, status: str) -> None:
+        """Open or close the node's interval of downtime when its status changes."""
         spans = self._memory.down.setdefault(node, [])
         if status == "running":
             self._away.discard(node)

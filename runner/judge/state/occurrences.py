@@ -38,17 +38,17 @@ class Occurrence:
     @property
     def stays(self) -> bool:
         """Whether some effect lasts to the end of the run, even if the fault occurrence has ended."""
-        return self.permanent or any(i.end is None for i in self.intervals)
+        return self.permanent or any(interval.end is None for interval in self.intervals)
 
     @property
     def touched(self) -> frozenset[str]:
         """All nodes involved: the targets and the members of all sides."""
-        return frozenset(self.targets) | frozenset(n for side in self.sides.values() for n in side)
+        return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
 
     @property
     def flaps(self) -> bool:
         """Whether the whole fault is repeatedly applied and removed."""
-        return len(self.intervals) > 1 and all(i.units is None for i in self.intervals)
+        return len(self.intervals) > 1 and all(interval.units is None for interval in self.intervals)
 
 
 def occurrence_of(event: StepEvent) -> Occurrence:
@@ -59,11 +59,14 @@ def occurrence_of(event: StepEvent) -> Occurrence:
         event["trial"],
         event.get("kind", ""),
         tuple(event.get("targets", ())),
-        {k: tuple(v) for k, v in (event.get("sides") or {}).items()},
+        {side: tuple(nodes) for side, nodes in (event.get("sides") or {}).items()},
         frozenset(event.get("claims", ())),
         float(event["start"]),
         None if (end := event.get("end")) is None else float(end),
-        tuple(Interval(float(s), None if e is None else float(e), _units(units)) for s, e, units in spans),
+        tuple(
+            Interval(float(span_start), None if span_end is None else float(span_end), _units(units))
+            for span_start, span_end, units in spans
+        ),
         bool(event.get("permanent", False)),
     )
 
@@ -72,4 +75,4 @@ def _units(units: Any) -> frozenset[str] | None:
     """Return the nodes in ``units``. A directed link contributes both endpoints."""
     if units is None:
         return None
-    return frozenset(n for u in units for n in ([u] if isinstance(u, str) else u))
+    return frozenset(node for unit in units for node in ([unit] if isinstance(unit, str) else unit))

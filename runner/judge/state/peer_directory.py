@@ -30,11 +30,14 @@ def parse_entry(text: str) -> Entry:
     """Split an entry. A bare word may be an ID or a host name, so it is returned as the endpoint."""
     if text.startswith(("/ip", "/dns", "/p2p")):
         endpoint = text.rpartition("/p2p-circuit")[2]  # the part before it describes the relay
-        peer, host = (m[1] if (m := p.search(endpoint)) else "" for p in (_MULTIADDR_ID, _MULTIADDR_HOST))
+        peer, host = (
+            match[1] if (match := pattern.search(endpoint)) else ""
+            for pattern in (_MULTIADDR_ID, _MULTIADDR_HOST)
+        )
     else:
         authority = re.split(r"[/?]", text.partition("://")[2])[0] if "://" in text else text
         peer, _, endpoint = authority.rpartition("@")
-        host = (m[1] or m[2]) if (m := _HOST.fullmatch(endpoint)) else endpoint
+        host = (match[1] or match[2]) if (match := _HOST.fullmatch(endpoint)) else endpoint
     return Entry(_normalized(peer), _normalized(endpoint), host, _ip(host))
 
 
@@ -44,6 +47,7 @@ def _normalized(word: str) -> str:
 
 
 def _ip(host: str) -> IPv4Address | IPv6Address | None:
+    """Parse an IP address, unwrapping an IPv4-mapped one; None for a host name."""
     try:
         address = ip_address(host)
     except ValueError:

@@ -41,7 +41,7 @@ class ProcessSamples:
         return self._changes[-1][1].born if self._changes else None
 
     def __iter__(self) -> Iterator[ProcessSample]:
-        ends = [at for at, _ in self._changes[1:]] + [len(self.times)]
+        ends = [index for index, _ in self._changes[1:]] + [len(self.times)]
         for (start, sample), end in zip(self._changes, ends, strict=True):
             for t in self.times[start:end]:
                 if t < self.until:

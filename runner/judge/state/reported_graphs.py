@@ -33,30 +33,40 @@ class ReportedGraphTracker:
         self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float = 0.0
     ) -> Mapping[str, ReportedGraph]:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
-        names = sorted({f.partition(":")[2] for f in facts if f.startswith((PREFIX, ERROR_PREFIX))})
+        names = sorted({fact.partition(":")[2] for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))})
         if not names:
             return {}
-        live = [nodes[n] for n in self._roster.members if nodes[n].status in ("running", "starting")]
+        live = [nodes[name] for name in self._roster.members if nodes[name].status in ("running", "starting")]
         self._learn_ids(nodes.values(), live)
         for name in names:
             if (graph := self._graph(name, live)) != (old := self._graphs.get(name)):
-                lists, since = graph.lists, old.one_sided if old else {}
-                pairs = ((a, b) for a, peers in lists.items() for b in peers if a not in lists.get(b, (a,)))
-                graph = replace(graph, one_sided={pair: since.get(pair, t) for pair in pairs})
+                lists, one_sided_since = graph.lists, old.one_sided if old else {}
+                one_sided_pairs = (
+                    (a, b) for a, peers in lists.items() for b in peers if a not in lists.get(b, (a,))
+                )
+                graph = replace(
+                    graph, one_sided={pair: one_sided_since.get(pair, t) for pair in one_sided_pairs}
+                )
                 self._graphs = {**self._graphs, name: graph}
         return self._graphs
 
     def _learn_ids(self, nodes: Iterable[NodeView], live: list[NodeView]) -> None:
-        known = self._directory.identified
+        """Record the IDs that nodes report, and discard the resolved lists if that may change them."""
+        known_ids = self._directory.identified
         for node in nodes:
-            if (reported := node.facts.get(ID_FACT)) and reported != known.get(node.name):
+            if (reported := node.facts.get(ID_FACT)) and reported != known_ids.get(node.name):
                 self._directory.add_id(node.name, reported)
                 self._resolved.clear()
-        if (complete := all(node.name in known for node in live)) != self._ids_complete:
+        if (complete := all(node.name in known_ids for node in live)) != self._ids_complete:
             self._ids_complete = complete
             self._resolved.clear()
 
     def _graph(self, graph: str, live: list[NodeView]) -> ReportedGraph:
+        """Build a graph from the running nodes' lists.
+
+        Until some entry has matched a node, a list of only unmatched peers counts as unknown rather than
+        empty.
+        """
         peers_by_node = {node.name: self._peers(graph, node) for node in live}
         for node in () if graph in self._matched else live:
             if not peers_by_node[node.name] and (text := node.facts[list_fact(graph)]):
@@ -72,14 +82,15 @@ class ReportedGraphTracker:
         """Return the nodes that a node lists, or the reason why they are unknown."""
         text = node.facts.get(list_fact(graph)) if node.answers else None
         if text is None:
-            why = node.facts.get(ERROR_PREFIX + graph) or node.why
-            return f"reports no peer list for the graph '{graph}'" + (f" ({why})" if why else "")
+            reason = node.facts.get(ERROR_PREFIX + graph) or node.why
+            return f"reports no peer list for the graph '{graph}'" + (f" ({reason})" if reason else "")
         cached = self._resolved.get((graph, node.name))
         if cached is None or cached[0] != text:
             cached = self._resolved[graph, node.name] = text, self._resolve(graph, node.name, text)
         return cached[1]
 
     def _resolve(self, graph: str, node: str, text: str) -> frozenset[str] | str:
+        """Resolve a peer list to node names, or return the reason if an entry is ambiguous."""
         peers: set[str] = set()
         for entry in text.split():
             resolved = self._directory.resolve(entry, ids_complete=self._ids_complete)

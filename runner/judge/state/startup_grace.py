@@ -57,12 +57,12 @@ class StartupGrace:
             self._ready_at[node] = t
 
     def begin_judging(self, node: str, began: float) -> None:
-        """Record that a node whose grace ``began`` then has responded, or is no longer exempt."""
+        """Record that a node has responded or is no longer exempt. ``began`` is the start of its grace."""
         if node in self._unready_since:
             self.judged[node] = began
 
     def excuses(self, node: str, began: float, t: float) -> bool:
-        """Return whether a grace that ``began`` then covers ``t``, and record it if it is a long one."""
+        """Return whether a grace that started at ``began`` covers ``t``. Record it if it is extended."""
         if t - began <= STARTUP_GRACE_S:
             return True
         if t - began > self.limits.get(node, 0.0) or not self._needs_longer(node, t):
@@ -74,6 +74,7 @@ class StartupGrace:
         return True
 
     def _needs_longer(self, node: str, t: float) -> bool:
+        """Return whether a node may use its extended grace: it will become ready, or has just done so."""
         since = self._unready_since.get(node)
         if since is None:  # The first response can follow the check by a few samples.
             return t <= self._ready_at.get(node, -inf) + resolution_s(self._memory.sample_s)

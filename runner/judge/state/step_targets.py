@@ -30,34 +30,42 @@ class StepTargets:
     def __init__(self, roster: Roster, occurrences: Mapping[str, Occurrence]) -> None:
         self.roster, self._occurrences = roster, occurrences
         by_step: dict[str, list[Occurrence]] = {}
-        for one in sorted(occurrences.values(), key=lambda one: one.start):
-            by_step.setdefault(one.step, []).append(one)
-        self._redrawn = {
-            step: every
-            for step, every in by_step.items()
-            if any((one.targets, one.sides) != (every[0].targets, every[0].sides) for one in every)
+        for occurrence in sorted(occurrences.values(), key=lambda occurrence: occurrence.start):
+            by_step.setdefault(occurrence.step, []).append(occurrence)
+        self._varying_steps = {
+            step: repeats
+            for step, repeats in by_step.items()
+            if any(
+                (occurrence.targets, occurrence.sides) != (repeats[0].targets, repeats[0].sides)
+                for occurrence in repeats
+            )
         }
         self._rosters: dict[tuple[tuple[str, ...], ...], Roster] = {}
 
     def roster_at(self, t: float, begun: float, occurrence: str) -> Roster:
         """Return the roster at ``t`` for a window whose fault, ``occurrence``, began at ``begun``."""
-        if not self._redrawn:
+        if not self._varying_steps:
             return self.roster
-        own = self._occurrences.get(occurrence)
-        chosen = [
-            [own] if own and own.step == step else _relevant(every, begun, t + BEFORE_S)
-            for step, every in self._redrawn.items()
+        judged = self._occurrences.get(occurrence)
+        relevant_by_step = [
+            [judged] if judged and judged.step == step else _relevant(repeats, begun, t + BEFORE_S)
+            for step, repeats in self._varying_steps.items()
         ]
-        key = tuple((each[0].name, each[-1].name) for each in chosen)
+        key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
         if key not in self._rosters:
             hits = dict(self.roster.hits)
-            for each in chosen:
-                hits |= targets_of(each[-1])
-                hits[each[-1].step] = tuple(dict.fromkeys(node for one in each for node in one.targets))
+            for relevant in relevant_by_step:
+                hits |= targets_of(relevant[-1])
+                hits[relevant[-1].step] = tuple(
+                    dict.fromkeys(node for repeat in relevant for node in repeat.targets)
+                )
             self._rosters[key] = Roster(self.roster.nodes, hits)
         return self._rosters[key]
 
 
-def _relevant(every: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:
-    first, last = (max(1, bisect_right(every, t, key=lambda one: one.start)) for t in (begun, now))
-    return every[first - 1 : max(first, last)]
+def _relevant(repeats: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:
+    """Return a step's occurrences from the latest one at ``begun`` to the latest one at ``now``."""
+    first, last = (
+        max(1, bisect_right(repeats, t, key=lambda occurrence: occurrence.start)) for t in (begun, now)
+    )
+    return repeats[first - 1 : max(first, last)]

@@ -33,6 +33,7 @@ class Timeline:
         self.occurrences[event["trial"]] = occurrence_of(event)
 
     def _anew(self, event: AnewEvent) -> None:
+        """Begin a new experiment, dropping the forgotten occurrences and their activities."""
         forgotten = set(event["forgotten"])
         self.begun = float(event["t"])
         self.occurrences = {
@@ -43,5 +44,6 @@ class Timeline:
         }
 
     def _activity(self, event: ActivityEvent) -> None:
+        """Record the outcome of a step's activity. Rollback activities are ignored."""
         if event.get("of", "step") == "step" and event["trial"] is not None:
             self.activities[event["trial"]] = event

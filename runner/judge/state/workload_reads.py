@@ -52,51 +52,55 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
     """Yield the time, first number and size of groups of reads, which are sent on acknowledgement."""
     step = max(1, int(_STALE_BUCKET_S / stream.every))
     for number in range(first, last + 1, step):
-        known = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
-        yield min(stream.acknowledged_at(number), t) if known else t, number, min(step, last + 1 - number)
+        is_acknowledged = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
+        yield (
+            min(stream.acknowledged_at(number), t) if is_acknowledged else t,
+            number,
+            min(step, last + 1 - number),
+        )
 
 
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     """Record the written keys that the workload's read-back (``find``) returned at one node."""
     load, t = loads[event["load"]], float(event["t"])
-    reading = load.read.setdefault(event["node"], NodeReadBack())
+    read_back = load.read.setdefault(event["node"], NodeReadBack())
     load.controls["find"].finds_written |= bool(event.get("of"))
     height = event.get("height")
-    if height is not None and (not reading.heights or height > reading.heights[-1]):
-        reading.times.append(t)
-        reading.heights.append(int(height))
+    if height is not None and (not read_back.heights or height > read_back.heights[-1]):
+        read_back.times.append(t)
+        read_back.heights.append(int(height))
     if event.get("audit"):
-        reading.before_audit, reading.audited_height = reading.found, height
-        reading.found, reading.twice, reading.wrong = {}, {}, {}
+        read_back.before_audit, read_back.audited_height = read_back.found, height
+        read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
     elif load.walks:
-        _note_waits(load, reading, event)
-    for ranges, kept in (
-        (event.get("of"), reading.found),
-        (event.get("twice"), reading.twice),
-        (event.get("wrong"), reading.wrong),
-        (event.get("missing"), reading.absent),
-        (event.get("unconfirmed"), reading.unconfirmed),
+        _note_waits(load, read_back, event)
+    for ranges, bitsets in (
+        (event.get("of"), read_back.found),
+        (event.get("twice"), read_back.twice),
+        (event.get("wrong"), read_back.wrong),
+        (event.get("missing"), read_back.absent),
+        (event.get("unconfirmed"), read_back.unconfirmed),
     ):
         for stream, first, last in _ranges(load, ranges, t):
-            kept.setdefault(stream.number, Bitset()).add(first, last)
+            bitsets.setdefault(stream.number, Bitset()).add(first, last)
     for absent_age, seen_age, keys in event.get("blocks") or ():
         earliest = load.at if absent_age is None else t - absent_age
         for stream, first, last in _ranges(load, keys, t):
             _note_inclusion(load, stream, range(first, last + 1), earliest, t - seen_age)
 
 
-def _note_waits(load: WorkloadHistory, reading: NodeReadBack, event: FoundEvent) -> None:
+def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEvent) -> None:
     """Count the blocks that new keys took to appear.
 
     Without a final read-back, this is also their inclusion time.
     """
     t = float(event["t"])
     for stream, first, last in _ranges(load, event.get("of"), t):
-        known = reading.found.get(stream.number, ())
-        if first in known and last in known:  # another host reads the same blocks
+        already_found = read_back.found.get(stream.number, ())
+        if first in already_found and last in already_found:  # another host reads the same blocks
             continue
-        if reading.heights:
-            load.waits[reading.heights[-1] - reading.height(stream.due(last))] += last - first + 1
+        if read_back.heights:
+            load.waits[read_back.heights[-1] - read_back.height(stream.due(last))] += last - first + 1
         if not load.audits:
             _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
         else:
@@ -104,37 +108,43 @@ def _note_waits(load: WorkloadHistory, reading: NodeReadBack, event: FoundEvent)
 
 
 def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: float) -> None:
-    seen = load.first_seen.setdefault(stream.number, array("I"))
-    seen.frombytes(bytes(4 * max(numbers.stop - len(seen), 0)))
-    if not all(seen[numbers.start : numbers.stop]):
+    """Record when writes were first seen, in ms since the workload began. 0 means not yet seen."""
+    first_seen_ms = load.first_seen.setdefault(stream.number, array("I"))
+    first_seen_ms.frombytes(bytes(4 * max(numbers.stop - len(first_seen_ms), 0)))
+    if not all(first_seen_ms[numbers.start : numbers.stop]):
         seen_ms = max(1, round((t - load.at) * 1000))
         for number in numbers:
-            seen[number] = seen[number] or seen_ms
+            first_seen_ms[number] = first_seen_ms[number] or seen_ms
 
 
 def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
     """Widen the inclusion times: a node without a final read-back may have had the final block first."""
-    for number, after in load.came_after.items():
-        for index, seen_ms in enumerate(load.first_seen.get(number, array("I"))[: len(after)]):
-            if 0 < seen_ms < after[index]:
-                after[index] = max(1, seen_ms - round(1000 * SEEN_S))
+    for stream_number, earliest_ms in load.came_after.items():
+        for index, seen_ms in enumerate(load.first_seen.get(stream_number, array("I"))[: len(earliest_ms)]):
+            if 0 < seen_ms < earliest_ms[index]:
+                earliest_ms[index] = max(1, seen_ms - round(1000 * SEEN_S))
 
 
 def _note_inclusion(
     load: WorkloadHistory, stream: Stream, numbers: range, earliest: float, latest: float
 ) -> None:
     """Keep the interval in which the writes' block appeared, from the node at which it was seen first."""
-    by, after = (kept.setdefault(stream.number, array("I")) for kept in (load.came, load.came_after))
-    for column in (by, after):
+    # Each column has one time per write, in ms since the workload began. 0 means not yet seen.
+    latest_column, earliest_column = (
+        columns.setdefault(stream.number, array("I")) for columns in (load.came, load.came_after)
+    )
+    for column in (latest_column, earliest_column):
         column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
-    by_ms, after_ms = (max(1, round((t - load.at) * 1000)) for t in (latest, earliest))
-    part = slice(numbers.start, numbers.stop)
-    if not any(by[part]) or min(by[part]) > by_ms:
-        by[part], after[part] = (array("I", [ms]) * len(numbers) for ms in (by_ms, after_ms))
-    elif not all(by[part]) or max(by[part]) > by_ms:
+    latest_ms, earliest_ms = (max(1, round((t - load.at) * 1000)) for t in (latest, earliest))
+    writes = slice(numbers.start, numbers.stop)
+    if not any(latest_column[writes]) or min(latest_column[writes]) > latest_ms:
+        latest_column[writes], earliest_column[writes] = (
+            array("I", [ms]) * len(numbers) for ms in (latest_ms, earliest_ms)
+        )
+    elif not all(latest_column[writes]) or max(latest_column[writes]) > latest_ms:
         for number in numbers:
-            if not 0 < by[number] <= by_ms:
-                by[number], after[number] = by_ms, after_ms
+            if not 0 < latest_column[number] <= latest_ms:
+                latest_column[number], earliest_column[number] = latest_ms, earliest_ms
 
 
 def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:
@@ -143,19 +153,24 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)
     absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
-    load.away = frozenset(n for n in load.readers if n in absent or line.status(t, n) != "running")
+    load.away = frozenset(
+        reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
+    )
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
-    if any(reading.heights and load.read_back.get(node) is not True for node, reading in load.read.items()):
+    if any(
+        read_back.heights and load.read_back.get(node) is not True for node, read_back in load.read.items()
+    ):
         _allow_for_unaudited_nodes(load)
     controls = load.controls["find"]
     controls.failure = controls.failure or next(
-        (w for w in load.read_back.values() if isinstance(w, str)), ""
+        (result for result in load.read_back.values() if isinstance(result, str)), ""
     )
 
 
 def _ranges(
     load: WorkloadHistory, keys: Mapping[str, str] | None, t: float
 ) -> Iterator[tuple[Stream, int, int]]:
+    """Yield (stream, first, last) for each range of request numbers, rejecting any that are not due."""
     for number, text in (keys or {}).items():
         stream = load.streams[load.nodes[int(number)]]
         for first, last in parse_ranges(text):

@@ -37,9 +37,9 @@ _codes = Codes()
 
 def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     """Register the workload that a ``workload`` event announces."""
-    at, every = float(event["at"]), float(event["every"])
+    at, interval_s = float(event["at"]), float(event["every"])
     streams = {
-        node: Stream(node, int(number), at + float(phase), every, heard=at)
+        node: Stream(node, int(number), at + float(phase), interval_s, heard=at)
         for node, (number, phase) in event["streams"].items()
     }
     walks, register = bool(event.get("walks")), event.get("register")
@@ -47,7 +47,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
         event["load"],
         event["prefix"],
         at,
-        every,
+        interval_s,
         float(event["timeout"]),
         streams,
         tuple(event.get("readers") or ()),
@@ -91,6 +91,7 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
+    """Record refused and unanswered requests by reason, then mark error responses and client failures."""
     causes = outcomes.get("causes") or {}
     in_client = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
     client_starts = {first for first, _ in in_client}
@@ -99,34 +100,36 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
             for first, last in parse_ranges(numbers):
                 check_due(stream, last, stream.heard)
                 stream.failure_reasons[reason] += last - first + 1
-                _settle(stream, first, bytes([code]) * (last - first + 1))
+                _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
                     load.client_failure = reason
     for code, ranges in ((ERROR, parse_ranges(causes.get("error_response", ""))), (CLIENT_FAILED, in_client)):
         for first, last in ranges:
             check_due(stream, last, stream.heard)
-            _settle(stream, first, bytes([code]) * (last - first + 1))
+            _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
 
 
 def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Sequence[float]) -> None:
-    at = 0
+    """Record acknowledged requests. ``ms`` has their latencies in the order of the ranges."""
+    offset = 0
     for first, last in parse_ranges(ranges_text):
         count = last - first + 1
-        latencies = ms[at : at + count]
+        latencies = ms[offset : offset + count]
         check_due(stream, last, stream.heard)
         if stream.due(first) + max(latencies) / 1000 > stream.heard + SLACK_S:
             raise ValueError(
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )
-        _settle(stream, first, bytes(map(_codes.__getitem__, latencies)))
+        _store_outcomes(stream, first, bytes(map(_codes.__getitem__, latencies)))
         stream.serve(load.at, first, latencies)
         stream.acknowledged.add(first, last)
-        at += count
-    if at != len(ms):
-        raise ValueError(f"{len(ms)} latencies were recorded for {at} acknowledged requests")
+        offset += count
+    if offset != len(ms):
+        raise ValueError(f"{len(ms)} latencies were recorded for {offset} acknowledged requests")
 
 
-def _settle(stream: Stream, first: int, codes: bytes) -> None:
+def _store_outcomes(stream: Stream, first: int, codes: bytes) -> None:
+    """Store the outcome codes of consecutive requests. Raises ValueError if one was never sent."""
     if first + len(codes) > stream.sent:
         raise ValueError(f"request {first + len(codes) - 1} has a response but was never sent")
     stream.outcomes[first : first + len(codes)] = codes
@@ -143,8 +146,13 @@ def finalize(
 ) -> None:
     """Derive what needs the whole journal: the extent of the faults, and the requests during each."""
     record_baseline_period(loads, occurrences, begun)
-    loads.needed = max((min(t.end or t.start, closed) for t in occurrences), default=loads.needed)
-    loads.faults = {t.name: (t.start, closed if t.end is None else min(t.end, closed)) for t in occurrences}
+    loads.needed = max(
+        (min(occurrence.end or occurrence.start, closed) for occurrence in occurrences), default=loads.needed
+    )
+    loads.faults = {
+        occurrence.name: (occurrence.start, closed if occurrence.end is None else min(occurrence.end, closed))
+        for occurrence in occurrences
+    }
     for load in loads.values():
         load.whole = True
         load.during = {
