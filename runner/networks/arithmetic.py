@@ -31,11 +31,12 @@ def parse(text: str) -> ast.expr | None:
         tree = ast.parse(text, mode="eval").body
     except SyntaxError:
         return None
-    enclosed = tree.col_offset > 0
-    return tree if isinstance(tree, ast.BinOp) and not enclosed and _is_supported(tree) else None
+    is_parenthesized = tree.col_offset > 0
+    return tree if isinstance(tree, ast.BinOp) and not is_parenthesized and _is_supported(tree) else None
 
 
 def _is_supported(tree: ast.expr) -> bool:
+    """Return whether an expression has only integers, variables and the operators in ``_OPERATORS``."""
     if isinstance(tree, ast.BinOp):
         return type(tree.op) in _OPERATORS and _is_supported(tree.left) and _is_supported(tree.right)
     if isinstance(tree, ast.UnaryOp):  # a negative number, which may come from a parameter

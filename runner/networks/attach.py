@@ -34,10 +34,14 @@ class AttachDriver(FoundDriver):
         return check_attach(AttachDriver)
 
     def _ways(self) -> Mapping[str, AgentWay]:
-        self.state = state_directories.folder_for(item for n in self.nodes for item in self._find(n).items())
+        """Choose the network's state directory, and return the transport to this machine's agent."""
+        self.state = state_directories.folder_for(
+            selector for node in self.nodes for selector in self._find(node).items()
+        )
         return {HOST: local_transport(self.state, self._run, self._complaints)}
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        """Yield the fingerprints of the nodes' executables, given the agent's ``attach`` reply."""
         for node in self.nodes:
             yield from fingerprints.of_process(node.group, *reply[node.name]["pids"])
 
@@ -52,4 +56,8 @@ class AttachDriver(FoundDriver):
         return {k: v for k, v in described.items() if k not in ("run", "env", "cwd")}
 
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
-        return {w: self._put(text, node.name) for w, text in group_of(self.network, node.name).find.items()}
+        """Return a node's ``find`` selector (method → value), with its variables expanded."""
+        return {
+            method: self._put(text, node.name)
+            for method, text in group_of(self.network, node.name).find.items()
+        }

@@ -29,6 +29,7 @@ def check_attach(driver_class: Callable[..., _DriverWithState]) -> Capability:
 
 
 def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) -> tuple[bool, str, str]:
+    """Attach an agent to a temporary ``cat`` process; return (success, detail, remedy)."""
     with (
         tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder,
         subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as process,
@@ -39,21 +40,21 @@ def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) 
         driver = driver_class(network, folder=folder)
         try:
             driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
-            (can,) = driver.link.capabilities.values()
+            (capabilities,) = driver.link.capabilities.values()
         except NetworkError as error:
             return False, str(error), REMEDY
         finally:
-            left = driver.close()
-            if not left and driver.state is not None:
+            leftovers = driver.close()
+            if not leftovers and driver.state is not None:
                 shutil.rmtree(driver.state, ignore_errors=True)
-    if left:
-        return False, "; ".join(left), "run 'seatrial heal' to retry the cleanup"
-    return True, f"the agent responds and can locate processes; {_describe_capabilities(can)}", ""
+    if leftovers:
+        return False, "; ".join(leftovers), "run 'seatrial heal' to retry the cleanup"
+    return True, f"the agent responds and can locate processes; {_describe_capabilities(capabilities)}", ""
 
 
-def _describe_capabilities(can: Mapping[str, Any]) -> str:
-    able = sorted(name for name, value in can.items() if value is True)
-    missing = sorted(name for name, value in can.items() if value is False)
-    return f"available: {', '.join(able) or 'none'}" + (
+def _describe_capabilities(capabilities: Mapping[str, Any]) -> str:
+    available = sorted(name for name, value in capabilities.items() if value is True)
+    missing = sorted(name for name, value in capabilities.items() if value is False)
+    return f"available: {', '.join(available) or 'none'}" + (
         f"; unavailable: {', '.join(missing)}" if missing else ""
     )

@@ -154,22 +154,22 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
     nodes: list[NodeInfo] = []
     partners = _partners(network)
     for group in network.groups:
-        for i, name in enumerate(group.members):
-            one = NodeInfo(
+        for position, name in enumerate(group.members):
+            node = NodeInfo(
                 name,
                 group.name,
                 len(nodes) + 1,
-                zone=group.zones[i] if group.zones else "",
-                host=group.hosts[i] if group.hosts else "",
-                stake=0.0 if group.helper else group.stakes[i] if group.stakes else 1.0,
-                labels=group.labels[i] if group.labels else {},
+                zone=group.zones[position] if group.zones else "",
+                host=group.hosts[position] if group.hosts else "",
+                stake=0.0 if group.helper else group.stakes[position] if group.stakes else 1.0,
+                labels=group.labels[position] if group.labels else {},
                 comes_back=name not in group.stay_down,
                 helper=group.helper,
-                participant=group.participants[i] if group.participants else "",
+                participant=group.participants[position] if group.participants else "",
                 consensus=group.consensus,
-                partners=partners[group.participants[i]] if group.participants else {},
+                partners=partners[group.participants[position]] if group.participants else {},
             )
-            nodes.append(one)
+            nodes.append(node)
     return tuple(nodes)
 
 
@@ -177,12 +177,14 @@ def _partners(network: Network) -> dict[str, dict[str, str]]:
     """Return each participant's node in every group in which it has exactly one."""
     partners: dict[str, dict[str, str]] = {}
     for group in network.groups:
-        sizes = Counter(group.participants)
-        for number, name in zip(group.participants, group.members, strict=False):
-            partners.setdefault(number, {}).update({group.name: name} if sizes[number] == 1 else {})
+        node_counts = Counter(group.participants)
+        for participant, name in zip(group.participants, group.members, strict=False):
+            partners.setdefault(participant, {}).update(
+                {group.name: name} if node_counts[participant] == 1 else {}
+            )
     return partners
 
 
 def group_of(network: Network, name: str) -> Group:
     """Return the group that contains a node."""
-    return next(g for g in network.groups if name in g.members)
+    return next(group for group in network.groups if name in group.members)

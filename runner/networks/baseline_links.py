@@ -32,24 +32,26 @@ def baseline_rules(links: Sequence[Links], nodes: Sequence[NodeInfo]) -> tuple[L
     rules: list[LinkRule] = []
     for index, item in enumerate(links):
         try:
-            rules += _of_item(item, nodes)
+            rules += _rules_for_item(item, nodes)
         except ChoiceError as error:
             raise LinksError(index, str(error)) from None
     return tuple(rules)
 
 
-def _of_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+def _rules_for_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+    """Return the rules for one item of ``links``: a region set, or a condition between two selections."""
     if item.use is not None:
-        return _of_regions(region_sets()[item.use], nodes)
+        return _rules_for_regions(region_sets()[item.use], nodes)
     assert item.between is not None
     pool = Pool(tuple(nodes), Random(0))
-    one, two = (select(side, pool) for side in item.between)
+    first_side, second_side = (select(side, pool) for side in item.between)
     condition = item.condition()
-    links = links_between(one, two, pool.participants, both_ways=True)
+    links = links_between(first_side, second_side, pool.participants, both_ways=True)
     return [LinkRule(sources, targets, condition) for sources, targets in links if condition]
 
 
-def _of_regions(regions: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+def _rules_for_regions(regions: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+    """Return a delay rule for each ordered pair of zones. Raises ChoiceError if a zone is not a region."""
     zones: dict[str, list[str]] = {}
     for node in nodes:
         zones.setdefault(node.zone, []).append(node.name)

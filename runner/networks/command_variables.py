@@ -42,8 +42,11 @@ def node_variables(
         "run": run,
     }
     if node.participant:
-        variables |= {"participant": node.participant, **{f"{g}.": name for g, name in node.partners.items()}}
-    return {**variables, **{f"port_{k}": str(v) for k, v in ports.items()}, **saved}
+        variables |= {
+            "participant": node.participant,
+            **{f"{group}.": name for group, name in node.partners.items()},
+        }
+    return {**variables, **{f"port_{port_name}": str(port) for port_name, port in ports.items()}, **saved}
 
 
 def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
@@ -52,27 +55,33 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
     ``others`` maps every node to its variables.
     """
 
-    def put(match: re.Match[str]) -> str:
-        name, part = match[1], match[2]
+    def expand_reference(match: re.Match[str]) -> str:
+        name, attribute = match[1], match[2]
         if match["arithmetic"] is not None:
             return _compute(match["arithmetic"], values, others)
         if name is None:
             return "$"
-        if part is not None and values.get(f"{name}.") in others:
+        # ``$GROUP.attribute`` refers to the node's partner in that group.
+        if attribute is not None and values.get(f"{name}.") in others:
             partner = others[values[f"{name}."]]
-            if part in partner:
-                return partner[part]
+            if attribute in partner:
+                return partner[attribute]
             if name not in values:
-                raise UnknownVariable(f"unknown variable '${name}.{part}'{_suggestion(part, partner)}")
-        if part is not None and name in others:
-            if part in others[name]:
-                return others[name][part]
-            raise UnknownVariable(f"unknown variable '${name}.{part}'{_suggestion(part, others[name])}")
+                raise UnknownVariable(
+                    f"unknown variable '${name}.{attribute}'{_suggestion(attribute, partner)}"
+                )
+        # ``$NODE.attribute`` refers to another node.
+        if attribute is not None and name in others:
+            if attribute in others[name]:
+                return others[name][attribute]
+            raise UnknownVariable(
+                f"unknown variable '${name}.{attribute}'{_suggestion(attribute, others[name])}"
+            )
         if name in values:
-            return values[name] + (f".{part}" if part is not None else "")
+            return values[name] + (f".{attribute}" if attribute is not None else "")
         raise UnknownVariable(f"unknown variable '${name}'{_suggestion(name, [*values, *others])}")
 
-    return _REFERENCE.sub(put, text)
+    return _REFERENCE.sub(expand_reference, text)
 
 
 def _compute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
@@ -99,16 +108,18 @@ def expand_lists(
     """Expand the group's ``lists`` into comma-separated strings, one item per selected node.
 
     ``choose`` resolves target fields to node names. Lists that differ by node are left to ``NodeLists``.
+
+    ``everyone`` maps every node to its variables.
     """
     return {
-        name: ",".join(substitute(one.each, everyone[n], everyone) for n in choose(one))
-        for name, one in group.lists.items()
-        if not differs_by_node(one)
+        name: ",".join(substitute(node_list.each, everyone[node], everyone) for node in choose(node_list))
+        for name, node_list in group.lists.items()
+        if not differs_by_node(node_list)
     }
 
 
 def differs_by_node(one: NodeList) -> bool:
-    """Return whether a list's selector uses the variables of the node that receives the list."""
+    """Return whether the selector of the list ``one`` uses variables of the node that receives the list."""
     return any("$" in word for key in _SELECTOR_FIELDS for word in getattr(one, key) or ())
 
 
@@ -118,7 +129,7 @@ def listed_nodes(
     all_nodes: Mapping[str, Mapping[str, str]],
     choose: Callable[[Targets], Sequence[str]],
 ) -> Sequence[str]:
-    """Return the nodes in a list for ``node``. Only ``but`` may leave the list empty.
+    """Return the nodes that the list ``one`` selects for ``node``. Only ``but`` may leave the list empty.
 
     Raises UnknownVariable and ChoiceError.
     """
@@ -150,16 +161,18 @@ class NodeLists(Mapping[str, str]):
         all_nodes: Mapping[str, Mapping[str, str]],
         choose: Callable[[Targets], Sequence[str]],
     ) -> None:
-        self._lists = {name: one for name, one in group.lists.items() if differs_by_node(one)}
+        self._lists = {
+            name: node_list for name, node_list in group.lists.items() if differs_by_node(node_list)
+        }
         self._node, self._all_nodes, self._choose = node, all_nodes, choose
 
     def __getitem__(self, name: str) -> str:
-        one, all_nodes = self._lists[name], self._all_nodes
+        node_list, all_nodes = self._lists[name], self._all_nodes
         try:
-            nodes = listed_nodes(one, self._node, all_nodes, self._choose)
+            nodes = listed_nodes(node_list, self._node, all_nodes, self._choose)
         except ChoiceError as error:
             raise UnknownVariable(f"list '${name}' of {self._node}: {error}") from None
-        return ",".join(substitute(one.each, all_nodes[n], all_nodes) for n in nodes)
+        return ",".join(substitute(node_list.each, all_nodes[node], all_nodes) for node in nodes)
 
     def __contains__(self, name: object) -> bool:
         return name in self._lists
@@ -179,6 +192,9 @@ def expand_neighbours(
     return {name: ",".join(items[peer] for peer in neighbours.get(name, ())) for name in everyone}
 
 
-def _suggestion(word: str, known: Sequence[str] | Mapping[str, str]) -> str:
-    hit = difflib.get_close_matches(word, [name for name in known if not name.endswith(".")], 1, 0.6)
-    return f"; did you mean '${hit[0]}'?" if hit else ""
+def _suggestion(word: str, variable_names: Sequence[str] | Mapping[str, str]) -> str:
+    """Return a "did you mean" suffix with the closest variable name, or an empty string."""
+    matches = difflib.get_close_matches(
+        word, [name for name in variable_names if not name.endswith(".")], 1, 0.6
+    )
+    return f"; did you mean '${matches[0]}'?" if matches else ""

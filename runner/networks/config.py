@@ -40,6 +40,7 @@ class MetadataSource(Values):
     @model_validator(mode="before")
     @classmethod
     def _is_found(cls, value: Any) -> Any:
+        """Reject a value that is not a mapping, with a hint at the ``{label: NAME}`` syntax."""
         if not isinstance(value, dict):
             raise problem(
                 "mark",

@@ -49,9 +49,9 @@ class ExitAudit:
         """The nodes that a fault has stopped, and that have not been started since."""
         self._fault_codes: dict[str, int | None] = {}
         """Node → its exit code in response to the last fault's signal."""
-        self._held: set[str] = set()
+        self._kept_down: set[str] = set()
         """The nodes whose new instances the agent kills, because a fault or a replacement keeps them down."""
-        self._early: Counter[str] = Counter()
+        self._early_exits: Counter[str] = Counter()
         """Node → the signalled exits that the runtime reported while the node's agent was unreachable."""
         self._failed_stops: set[str] = set()
 
@@ -62,13 +62,14 @@ class ExitAudit:
         self._on_event(event)
 
     def _record(self, event: Mapping[str, Any], node: str) -> None:
+        """Update a node's state from its agent's event. The caller holds the lock."""
         kind = event["event"]
         if kind == "exited" and event["pid"] is not None:
             self._record_exit(node, is_expected=bool(event.get("expected")))
         elif kind == "replace":
-            self._held.add(node)
+            self._kept_down.add(node)
         elif kind in ("awaited", "started"):
-            self._held.discard(node)
+            self._kept_down.discard(node)
         elif kind == "problem" and event.get("command") == "stop":
             self._failed_stops.add(node)
         if kind == "started" and event["pid"] is not None:
@@ -76,14 +77,15 @@ class ExitAudit:
             self._stopped.discard(node)
 
     def _record_exit(self, node: str, *, is_expected: bool) -> None:
+        """Queue an exit that the agent reported, unless the runtime has already reported it."""
         self._running_since.pop(node, None)
         report: _Report = "crash"
         if is_expected:
             report = "repeat" if node in self._stopped else "fault"
             self._stopped.add(node)
-            self._held.add(node)
-        if self._early[node]:
-            self._early[node] -= 1
+            self._kept_down.add(node)
+        if self._early_exits[node]:
+            self._early_exits[node] -= 1
         else:
             self._unmatched[node].append(report)
 
@@ -91,50 +93,55 @@ class ExitAudit:
         """Stop expecting the exits of a node's previous container, whose record is gone."""
         with self._lock:
             self._unmatched.pop(node, None)
-            self._early.pop(node, None)
+            self._early_exits.pop(node, None)
 
     def report_deployment_exits(self, nodes: Iterable[str]) -> None:
         """Report the nodes of a new deployment that exited before the agents attached."""
         for node in nodes:
-            self._report(node, None, certain=False, in_deployment=True)
+            self._emit_crash(node, None, certain=False, in_deployment=True)
 
     def check(self, node: str, ended: ContainerExit) -> None:
-        """Match an exit with the agent's reports. This may block, so do not call it in a link's thread."""
-        report, is_current = self._match(node), True
+        """Compare the runtime's record of an exit with the agent's; emit ``crashed`` if it is unexplained.
+
+        This may block, so do not call it in a link's thread.
+        """
+        report, is_reachable = self._pop_agent_report(node), True
         if report is None:
-            is_current = self._flush(node)
-            report = self._match(node)
+            is_reachable = self._flush(node)
+            report = self._pop_agent_report(node)
         if report == "fault":
             self._fault_codes[node] = ended.code
         if report == "crash" and node in self._failed_stops:
             # The agent has no exit code, without which the judge ascribes the exit to the stop command.
             if ended.is_oom or ended.code not in (None, 0, *SIGNALLED):
-                self._report(node, ended.code, certain=True)
+                self._emit_crash(node, ended.code, certain=True)
         elif report in ("crash", "fault"):
             return
         elif ended.is_oom:
-            self._report(node, ended.code, certain=True)
+            self._emit_crash(node, ended.code, certain=True)
         elif ended.code in SIGNALLED:
-            if report is None and not is_current:
+            if report is None and not is_reachable:
                 with self._lock:
-                    self._early[node] += 1
-            elif report is None and not ended.is_requested and node not in self._held:
-                self._report(node, ended.code, certain=False)  # or the record of a fault's kill came late
+                    self._early_exits[node] += 1
+            elif report is None and not ended.is_requested and node not in self._kept_down:
+                self._emit_crash(node, ended.code, certain=False)  # or the record of a fault's kill came late
         elif report is None and not ended.is_requested:
             # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
             # signal that an unreachable agent has yet to report.
-            self._report(node, ended.code, certain=is_current and bool(ended.code))
+            self._emit_crash(node, ended.code, certain=is_reachable and bool(ended.code))
         elif ended.code and ended.code != self._fault_codes.get(node):
-            self._report(node, ended.code, certain=False)  # it may have failed just before it was stopped
+            self._emit_crash(node, ended.code, certain=False)  # it may have failed just before it was stopped
 
-    def _report(self, node: str, code: int | None, **fields: bool) -> None:
+    def _emit_crash(self, node: str, code: int | None, **fields: bool) -> None:
+        """Emit a ``crashed`` event for a node."""
         # The runtime reports late, but the exit precedes the start of the process that runs now.
         at = self._running_since.get(node, time.monotonic())
         self._on_event(
             {"event": "crashed", "at": at, "node": node, "pid": None, "code": code, "program": "", **fields}
         )
 
-    def _match(self, node: str) -> _Report | None:
+    def _pop_agent_report(self, node: str) -> _Report | None:
+        """Pop the agent's oldest unmatched report of an exit of this node, if there is one."""
         with self._lock:
             return self._unmatched[node].popleft() if self._unmatched[node] else None
 

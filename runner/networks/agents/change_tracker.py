@@ -32,23 +32,34 @@ class ChangeTracker:
         ``away`` lists the unreachable hosts.
         """
         with self._lock:
-            ready = [
+            confirmed_keys = [
                 key
-                for key, by_host in self._confirmations.items()
-                if by_host.keys() >= self._recipients.get(key[0], hosts) - away
+                for key, events_by_host in self._confirmations.items()
+                # key[0] is the generation. If its recipients were not recorded, all hosts must confirm.
+                if events_by_host.keys() >= self._recipients.get(key[0], hosts) - away
             ]
-            return [_merge_events(self._confirmations.pop(key), several=len(hosts) > 1) for key in ready]
+            return [
+                _merge_events(self._confirmations.pop(key), several=len(hosts) > 1) for key in confirmed_keys
+            ]
 
 
 def _merge_events(events_by_host: Mapping[str, Mapping[str, Any]], *, several: bool) -> dict[str, Any]:
-    """Merge per-host events, spanning the earliest start to the latest completion."""
+    """Merge the hosts' ``began`` events, spanning the earliest start to the latest completion.
+
+    If the network has ``several`` hosts, each problem is prefixed with its host.
+    """
     return {
         **list(events_by_host.values())[-1],
-        "asked": min(e["asked"] for e in events_by_host.values()),
-        "at": min(e["at"] for e in events_by_host.values()),
-        "done": max(e["done"] for e in events_by_host.values()),
+        "asked": min(event["asked"] for event in events_by_host.values()),
+        "at": min(event["at"] for event in events_by_host.values()),
+        "done": max(event["done"] for event in events_by_host.values()),
         "problems": [
-            f"{h}: {p}" if several else p for h, e in events_by_host.items() for p in e.get("problems", ())
+            f"{host}: {problem}" if several else problem
+            for host, event in events_by_host.items()
+            for problem in event.get("problems", ())
         ],
-        "hosts": {h: {k: e[k] for k in ("at", "done", "raw")} for h, e in events_by_host.items()},
+        "hosts": {
+            host: {field: event[field] for field in ("at", "done", "raw")}
+            for host, event in events_by_host.items()
+        },
     }

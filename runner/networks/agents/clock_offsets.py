@@ -26,25 +26,25 @@ class ClockOffset:
 
     def __init__(self) -> None:
         self.offset_s = 0.0
-        self._half_s = float("inf")
-        self._at = 0.0
-        self._behind_s = 0.0
+        self._half_round_trip_s = float("inf")
+        self._measured_at = 0.0
+        self._wall_offset_s = 0.0
 
     def exchange(self, before: float, after: float, hello: Mapping[str, Any]) -> None:
         """Update the estimate from a ``hello`` round trip, unless that would widen the error bound.
 
         ``before`` and ``after`` are the runner's send and receive times.
         """
-        half = (after - before) / 2
-        if half > self.error_s(after):
+        half_round_trip_s = (after - before) / 2
+        if half_round_trip_s > self.error_s(after):
             return
         self.offset_s = float(hello["now"]) - (before + after) / 2
-        self._half_s, self._at = half, after
-        self._behind_s = float(hello["wall_ns"]) / 1e9 - float(hello["now"])
+        self._half_round_trip_s, self._measured_at = half_round_trip_s, after
+        self._wall_offset_s = float(hello["wall_ns"]) / 1e9 - float(hello["now"])
 
     def error_s(self, now: float) -> float:
         """Return the error bound of ``offset_s`` at ``now``; infinite before the first exchange."""
-        return self._half_s + DRIFT * max(0.0, now - self._at)
+        return self._half_round_trip_s + DRIFT * max(0.0, now - self._measured_at)
 
     def to_runner(self, at: float) -> float:
         """Convert a monotonic timestamp from the host's clock to the runner's."""
@@ -56,20 +56,23 @@ class ClockOffset:
 
     def wall(self, at: float) -> float:
         """Convert a runner monotonic timestamp to the host's CLOCK_REALTIME, in seconds."""
-        return self.to_host(at) + self._behind_s
+        return self.to_host(at) + self._wall_offset_s
 
 
 def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
-    """Convert the timestamps of a reply or event, including those nested in a sample."""
+    """Apply ``move`` to the timestamps of a reply or event, including those nested in a sample."""
     converted: dict[str, Any] = {
-        k: move(v) if k in TIMESTAMP_FIELDS and _is_number(v) else v for k, v in message.items()
+        key: move(value) if key in TIMESTAMP_FIELDS and _is_number(value) else value
+        for key, value in message.items()
     }
-    for part in ("sockets", "reach"):
-        if isinstance(converted.get(part), Mapping) and "at" in converted[part]:
-            converted[part] = {**converted[part], "at": move(converted[part]["at"])}
-    for part in ("stamps", "sent", "born"):
-        if isinstance(converted.get(part), Mapping):
-            converted[part] = {k: move(v) if _is_number(v) else v for k, v in converted[part].items()}
+    for section in ("sockets", "reach"):
+        if isinstance(converted.get(section), Mapping) and "at" in converted[section]:
+            converted[section] = {**converted[section], "at": move(converted[section]["at"])}
+    for section in ("stamps", "sent", "born"):
+        if isinstance(converted.get(section), Mapping):
+            converted[section] = {
+                key: move(value) if _is_number(value) else value for key, value in converted[section].items()
+            }
     return converted
 
 
@@ -82,15 +85,20 @@ def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
             "nodes": {name: convert_timestamps(location, move) for name, location in reply["nodes"].items()}
         }
     if do in BY_NAME:
-        return {k: convert_timestamps(v, move) if isinstance(v, Mapping) else v for k, v in reply.items()}
+        return {
+            name: convert_timestamps(result, move) if isinstance(result, Mapping) else result
+            for name, result in reply.items()
+        }
     return convert_timestamps(reply, move)
 
 
 def moved_state(state: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
-    """Convert the timestamps in a desired state (see ``NetworkModel.describe``)."""
+    """Apply ``move`` to the timestamps in a desired state (see ``NetworkModel.describe``)."""
     kinds = node_condition_kinds()
     return {
-        key: {node: kinds[key].moved(c, move) for node, c in section.items()} if key in kinds else section
+        key: {node: kinds[key].moved(condition, move) for node, condition in section.items()}
+        if key in kinds
+        else section
         for key, section in state.items()
     }
 

@@ -44,14 +44,14 @@ PATIENCE_S, FIRST_PATIENCE_S = 30.0, 60.0
 @cache
 def archive() -> bytes:
     """Return the agent's code as a reproducible tar.gz archive."""
-    tarred = io.BytesIO()
-    with tarfile.open(fileobj=tarred, mode="w", format=tarfile.USTAR_FORMAT) as tar:
+    tar_bytes = io.BytesIO()
+    with tarfile.open(fileobj=tar_bytes, mode="w", format=tarfile.USTAR_FORMAT) as tar:
         for path in [AGENT.parent / "__init__.py", *sorted(AGENT.rglob("*"))]:
             if path.is_file() and "__pycache__" not in path.parts:
                 entry = tarfile.TarInfo(path.relative_to(AGENT.parents[1]).as_posix())
                 entry.size = path.stat().st_size
                 tar.addfile(entry, io.BytesIO(path.read_bytes()))
-    return gzip.compress(tarred.getvalue(), mtime=0)
+    return gzip.compress(tar_bytes.getvalue(), mtime=0)
 
 
 def folder() -> str:

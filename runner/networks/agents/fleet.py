@@ -65,8 +65,8 @@ class Fleet:
         self.probe_routes = ProbeRoutes()
         self._addresses: dict[str, list[str]] = {}
         self._ports: dict[str, dict[str, int]] = {}
-        self._introducing = threading.Lock()
-        self._moving = threading.RLock()
+        self._peers_lock = threading.Lock()
+        self._placement_lock = threading.RLock()
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
         self._changes = ChangeTracker()
         self._samples: routing.SampleMerger | None = None
@@ -74,12 +74,12 @@ class Fleet:
         self._node_of: dict[str, str] = {}
         """Key of a polled query → the queried node."""
         self._closed = threading.Event()
-        self._away: set[str] = set()
+        self._unreachable: set[str] = set()
         """Hosts that are currently unreachable, temporarily or permanently."""
         self._given_up: set[str] = set()
         self._healed: set[str] = set()
         """Permanently lost hosts on which no faults remain."""
-        self._comparing: threading.Thread | None = None
+        self._clock_thread: threading.Thread | None = None
         self._pool: ThreadPoolExecutor | None = None
         self._grpc: GrpcTranslator | None = None
 
@@ -92,23 +92,27 @@ class Fleet:
         error from ``connect``.
         """
         host = Host(name)
-        host.link = connect(lambda event: self._take(host, event))
+        host.link = connect(lambda event: self._handle_event(host, event))
         try:
             host.measure_offset()
             if self._addresses:  # desired states refer to nodes on all hosts
-                known = self.known_addresses()
-                host.link.request("peers", peers=known, ports=self._ports)
+                peer_addresses = self.known_addresses()
+                host.link.request("peers", peers=peer_addresses, ports=self._ports)
         except LinkError:
             host.link.close()
             raise
         with self._lock:
             hosts = {**self._hosts, name: host}
             order = dict.fromkeys([*self._host_of.values(), *hosts])  # independent of join order
-            self._hosts = {n: hosts[n] for n in order if n in hosts}  # copy: other threads iterate
+            self._hosts = {
+                host_name: hosts[host_name] for host_name in order if host_name in hosts
+            }  # copy: other threads iterate
             self._samples = None
-            if self._comparing is None:
-                self._comparing = threading.Thread(target=self._keep_comparing, name="clocks", daemon=True)
-                self._comparing.start()
+            if self._clock_thread is None:
+                self._clock_thread = threading.Thread(
+                    target=self._measure_offsets_periodically, name="clocks", daemon=True
+                )
+                self._clock_thread.start()
         self._emit_clock(host)
 
     def place(self, nodes: Mapping[str, str]) -> None:
@@ -122,37 +126,42 @@ class Fleet:
 
         They are resent automatically when an agent reports an address change. Raises LinkError.
         """
-        self._addresses = {n: list(a) for n, a in addresses.items()}
-        self._ports = {n: dict(p) for n, p in (ports or {}).items()}
-        self._introduce()
+        self._addresses = {node: list(node_addresses) for node, node_addresses in addresses.items()}
+        self._ports = {node: dict(node_ports) for node, node_ports in (ports or {}).items()}
+        self._send_peer_addresses()
 
     def known_addresses(self) -> dict[str, list[str]]:
         """Return the addresses by which other hosts know each node."""
         addresses = routing.with_host_addresses(self._addresses, self.nat_addresses, self.host_of)
         return routing.own_addresses(addresses, self.host_of)
 
-    def _introduce(self) -> None:
-        with self._introducing:
+    def _send_peer_addresses(self) -> None:
+        """Send each host the addresses and ports of the nodes on other hosts. Raises LinkError."""
+        with self._peers_lock:
             requests: dict[str, Callable[[], Any]] = {}
             addresses = self.known_addresses()
             for host in self._hosts.values() if self.several else ():
-                peers = {n: a for n, a in addresses.items() if self.host_of(n) != host.name}
+                peers = {
+                    node: node_addresses
+                    for node, node_addresses in addresses.items()
+                    if self.host_of(node) != host.name
+                }
                 fields = {"peers": peers, "ports": self._ports}
                 requests[host.name] = host.prepare_request("peers", fields, within_s=PEERS_TIMEOUT_S)
-            _, errors = self._ask(requests)
+            _, errors = self._send_all(requests)
             for name, error in errors.items():
-                if name not in self._away:  # an unreachable host is updated when it reconnects
+                if name not in self._unreachable:  # an unreachable host is updated when it reconnects
                     raise error
 
-    def _introduce_again(self) -> None:
+    def _resend_peer_addresses(self) -> None:
         """Resend peer addresses in a new thread, because link threads must stay free for replies."""
 
-        def work() -> None:
+        def send() -> None:
             with contextlib.suppress(LinkError):  # a host that just disconnected is updated on reconnect
-                self._introduce()
+                self._send_peer_addresses()
 
         if self._addresses and self.several:
-            threading.Thread(target=work, name="peers", daemon=True).start()
+            threading.Thread(target=send, name="peers", daemon=True).start()
 
     def move(self, node: str, host: str, described: Mapping[str, Any]) -> Mapping[str, Any]:
         """Hand a node over to another host and return its new location. Raises LinkError.
@@ -161,18 +170,18 @@ class Fleet:
         ``moved`` event makes the engine resend the desired state, because only a node's own host receives its
         process faults.
         """
-        new, old = self._hosts[host], self._hosts[self.host_of(node)]
-        reply = new.link.request("attach", nodes=[described], within_s=60)
-        location: Mapping[str, Any] = convert_reply("attach", reply, new.offset.to_runner)["nodes"][node]
-        with self._moving:
+        new_host, old_host = self._hosts[host], self._hosts[self.host_of(node)]
+        reply = new_host.link.request("attach", nodes=[described], within_s=60)
+        location: Mapping[str, Any] = convert_reply("attach", reply, new_host.offset.to_runner)["nodes"][node]
+        with self._placement_lock:
             self._host_of = {**self._host_of, node: host}
             self._addresses[node] = list(location["addresses"])
             self._samples = None
         self._on_event({"event": "moved", "at": time.monotonic(), "node": node, "host": host, **location})
-        self._introduce_again()
+        self._resend_peer_addresses()
         with contextlib.suppress(LinkError):  # lease expiry heals the old host
-            old.link.request("leave", nodes=[node])
-        self._introduce_again()  # the old host ignored the new addresses while it still had the node
+            old_host.link.request("leave", nodes=[node])
+        self._resend_peer_addresses()  # the old host ignored the new addresses while it still had the node
         return location
 
     @property
@@ -183,22 +192,22 @@ class Fleet:
     @property
     def reachable(self) -> bool:
         """Whether any host is currently reachable."""
-        return bool(self._hosts.keys() - self._away)
+        return bool(self._hosts.keys() - self._unreachable)
 
     @property
     def unreachable(self) -> frozenset[str]:
         """Hosts that responses leave out, including those that will not reconnect."""
-        return frozenset(self._away)
+        return frozenset(self._unreachable)
 
     @property
     def awaited(self) -> frozenset[str]:
         """Unreachable hosts that may still reconnect."""
-        return frozenset(self._away - self._given_up)
+        return frozenset(self._unreachable - self._given_up)
 
     @property
     def unhealed(self) -> frozenset[str]:
         """Unreachable hosts that may still have active faults."""
-        return frozenset(self._away - self._healed)
+        return frozenset(self._unreachable - self._healed)
 
     def host_of(self, node: str) -> str:
         """Return a node's host, or the first host if the node is unassigned."""
@@ -217,12 +226,12 @@ class Fleet:
     @property
     def undone(self) -> list[Mapping[str, Any]]:
         """The undo records of earlier runs that the agents applied at startup."""
-        return [row for h in self._hosts.values() for row in h.link.hello.get("undone", ())]
+        return [record for host in self._hosts.values() for record in host.link.hello.get("undone", ())]
 
     @property
     def capabilities(self) -> dict[str, Mapping[str, Any]]:
         """Host → the capabilities in its agent's ``hello`` reply."""
-        return {h.name: h.link.hello.get("capabilities", {}) for h in self._hosts.values()}
+        return {host.name: host.link.hello.get("capabilities", {}) for host in self._hosts.values()}
 
     def interface_addresses(self, host: str) -> Sequence[str]:
         """Return the addresses of a host's own network namespace."""
@@ -236,8 +245,8 @@ class Fleet:
         """Return each host's monotonic clock offset from the runner and its current error bound."""
         now = time.monotonic()
         return {
-            h.name: {"offset_s": h.offset.offset_s, "error_s": h.offset.error_s(now)}
-            for h in self._hosts.values()
+            host.name: {"offset_s": host.offset.offset_s, "error_s": host.offset.error_s(now)}
+            for host in self._hosts.values()
         }
 
     # -- requests
@@ -254,12 +263,15 @@ class Fleet:
         """Send a request to the relevant hosts and return their merged result.
 
         Raises LinkError with the first failing host's error, after all hosts have been tried.
+
+        ``do`` is the request type. ``eye`` addresses the agents' monitor processes. ``meanwhile`` is called
+        while waiting and can raise to abort.
         """
         if not self._hosts:
             raise LinkError("no agent is connected", "lost")
         options = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
         if do == "reconcile":
-            with self._moving:
+            with self._placement_lock:
                 return self._request(do, fields, options)
         if do in SYNCHRONIZED_REQUESTS and self.several:
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
@@ -269,12 +281,13 @@ class Fleet:
                 self._heartbeats = Heartbeats()
             elif do == "observe":
                 self._samples = None
-        has_grpc = any("grpc" in one for part in ("gets", "fetch") for one in fields.get(part) or ())
+        has_grpc = any("grpc" in query for field in ("gets", "fetch") for query in fields.get(field) or ())
         if has_grpc or (self._grpc is not None and do in ("observe", "heights", "amend")):
             return self._translator().request(do, fields, within_s)
         return self._request(do, fields, options)
 
     def _translator(self) -> GrpcTranslator:
+        """Return the gRPC translator, creating it on first use because gRPC is an optional dependency."""
         from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
         def send(action: str, fields: Mapping[str, Any], within_s: float) -> Any:
@@ -284,9 +297,12 @@ class Fleet:
         return self._grpc
 
     def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
+        """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError."""
         requests: dict[str, Callable[[], Any]] = {}
         if do == "observe":
-            self._node_of = {g.get("key") or g["node"]: g["node"] for g in fields.get("fetch") or ()}
+            self._node_of = {
+                query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
+            }
         for host in self._hosts.values():
             host_fields = routing.request_for_host(
                 do, fields, host.name, self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
@@ -298,8 +314,10 @@ class Fleet:
             requests[host.name] = host.prepare_request(do, fields, **options)
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
-        replies, errors = self._ask(requests)
-        only_unreachable = all(e.kind == "away" or host in self._given_up for host, e in errors.items())
+        replies, errors = self._send_all(requests)
+        only_unreachable = all(
+            failure.kind == "away" or host in self._given_up for host, failure in errors.items()
+        )
         if errors and only_unreachable and replies and do in BEST_EFFORT_REQUESTS:
             if do == "reconcile":
                 self._changes.record_sent(fields["generation"], replies)
@@ -308,111 +326,118 @@ class Fleet:
             name, error = next(iter(errors.items()))
             text = f"{name}: {error}" if self.several else str(error)
             raise LinkError(text, error.kind)
-        converted = {h: convert_reply(do, r, self._hosts[h].offset.to_runner) for h, r in replies.items()}
-        if do == "sweep" and _spread(r["at"] for r in converted.values()) > MAX_START_SPREAD_S:
+        converted = {
+            host_name: convert_reply(do, reply, self._hosts[host_name].offset.to_runner)
+            for host_name, reply in replies.items()
+        }
+        if do == "sweep" and _time_span(reply["at"] for reply in converted.values()) > MAX_START_SPREAD_S:
             raise LinkError(
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
             )
-        return routing.merge(do, converted, self._order(), self.host_of)
+        return routing.merge(do, converted, self._node_order(), self.host_of)
 
     def close(self) -> None:
         """Close the links to all agents."""
         self._closed.set()
         for host in self._hosts.values():
             host.link.close()
-        if self._comparing is not None and self._comparing is not threading.current_thread():
-            self._comparing.join(5)
+        if self._clock_thread is not None and self._clock_thread is not threading.current_thread():
+            self._clock_thread.join(5)
         if self._pool is not None:
             self._pool.shutdown(wait=False)
 
-    def _ask(self, requests: Mapping[str, Callable[[], Any]]) -> tuple[dict[str, Any], dict[str, LinkError]]:
+    def _send_all(
+        self, requests: Mapping[str, Callable[[], Any]]
+    ) -> tuple[dict[str, Any], dict[str, LinkError]]:
+        """Send one request per host, concurrently; return the replies and the errors, each by host."""
         replies: dict[str, Any] = {}
         errors: dict[str, LinkError] = {}
         if len(requests) > 1 and self._pool is None:
             self._pool = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="fleet")
-        waiting = requests
+        result_getters = requests
         if len(requests) > 1 and self._pool is not None:
-            waiting = {name: self._pool.submit(send).result for name, send in requests.items()}
-        for name, wait in waiting.items():
+            result_getters = {name: self._pool.submit(send).result for name, send in requests.items()}
+        for name, get_result in result_getters.items():
             try:
-                replies[name] = wait()
+                replies[name] = get_result()
             except LinkError as error:
                 errors[name] = error
         return replies, errors
 
-    def _order(self) -> list[str]:
+    def _node_order(self) -> list[str]:
         return list(self._host_of)
 
     # -- events
 
-    def _take(self, host: Host, event: Mapping[str, Any]) -> None:
+    def _handle_event(self, host: Host, event: Mapping[str, Any]) -> None:
         """Handle a host's event; called in its link's reader thread."""
-        name = event["event"]
-        if name in ("gone", "link"):  # emitted by the link, so already on the runner's clock
-            self._on_event(self._take_link(host.name, event))
+        kind = event["event"]
+        if kind in ("gone", "link"):  # emitted by the link, so already on the runner's clock
+            self._on_event(self._handle_link_event(host.name, event))
             return
         converted = convert_timestamps(event, host.offset.to_runner)
-        timestamp = event.get("since" if name in ("beat", "port_beat") else "at")
+        timestamp = event.get("since" if kind in ("beat", "port_beat") else "at")
         converted |= {"host": host.name, **({} if timestamp is None else {"raw": timestamp})}
-        if name == "began":
+        if kind == "began":
             self._changes.record_began(host.name, converted)
             self._emit_began()
-        elif name == "sample":
+        elif kind == "sample":
             converted = converted if self._grpc is None else self._grpc.decode(converted)
             with self._lock:
                 if self._samples is None:
-                    self._samples = routing.SampleMerger(list(self._hosts), self._order())
+                    self._samples = routing.SampleMerger(list(self._hosts), self._node_order())
                 samples = self._samples.take(host.name, converted)
             for sample in samples:
                 self._on_event(sample)
-        elif name in ("beat", "port_beat", "sending"):
-            self._take_beat(host, event, converted)
+        elif kind in ("beat", "port_beat", "sending"):
+            self._handle_heartbeat(host, event, converted)
         else:
-            if name == "place" and event["addresses"] not in ([], self._addresses.get(event["node"])):
+            if kind == "place" and event["addresses"] not in ([], self._addresses.get(event["node"])):
                 self._addresses[event["node"]] = event["addresses"]
-                self._introduce_again()
+                self._resend_peer_addresses()
             self._on_event(converted)
 
-    def _take_beat(self, host: Host, event: Mapping[str, Any], fields: dict[str, Any]) -> None:
+    def _handle_heartbeat(self, host: Host, raw_event: Mapping[str, Any], converted: dict[str, Any]) -> None:
         """Handle a heartbeat event. A loss between hosts needs reports from both ends."""
         with self._lock:
-            if event["event"] == "sending":
-                confirmed = self._heartbeats.sending(host.name, fields["from"], fields["at"])
-            elif (sender := self.host_of(event["pair"][0])) == host.name:
-                confirmed = [fields]
+            if raw_event["event"] == "sending":
+                confirmed = self._heartbeats.sending(host.name, converted["from"], converted["at"])
+            elif (sender := self.host_of(raw_event["pair"][0])) == host.name:
+                confirmed = [converted]
             else:  # the timestamp is on the sending host's clock
-                if event["since"] is not None:
-                    fields["since"] = self._hosts[sender].offset.to_runner(event["since"])
-                confirmed = self._heartbeats.beat(sender, fields)
+                if raw_event["since"] is not None:
+                    converted["since"] = self._hosts[sender].offset.to_runner(raw_event["since"])
+                confirmed = self._heartbeats.beat(sender, converted)
         for beat in confirmed:
             self._on_event(beat)
 
-    def _take_link(self, host: str, event: Mapping[str, Any]) -> dict[str, Any]:
+    def _handle_link_event(self, host: str, event: Mapping[str, Any]) -> dict[str, Any]:
         """Record a host's disconnect, reconnect or permanent loss, and return the event to emit."""
         tagged = {"host": host, **event}
         if event["event"] == "gone":
-            self._away.add(host)
+            self._unreachable.add(host)
             self._given_up.add(host)
             if event.get("healed"):
                 self._healed.add(host)
             if self._given_up < self._hosts.keys():
                 tagged["event"] = "given_up"
         elif event["back"] is None:
-            self._away.add(host)
+            self._unreachable.add(host)
         else:
-            self._away.discard(host)
-            self._introduce_again()
+            self._unreachable.discard(host)
+            self._resend_peer_addresses()
         self._emit_began()
         return tagged
 
     def _emit_began(self) -> None:
         """Emit ``began`` for each change that all reachable hosts have confirmed."""
-        for event in self._changes.pop_confirmed(self._hosts.keys(), self._away):
+        for event in self._changes.pop_confirmed(self._hosts.keys(), self._unreachable):
             self._on_event(event)
 
     # -- clocks
 
-    def _keep_comparing(self) -> None:
+    def _measure_offsets_periodically(self) -> None:
+        """Measure and report every host's clock offset at regular intervals, until the fleet is closed."""
         while not self._closed.wait(EXCHANGE_EVERY_S):
             for host in list(self._hosts.values()):
                 try:
@@ -422,12 +447,13 @@ class Fleet:
                 self._emit_clock(host)
 
     def _emit_clock(self, host: Host) -> None:
+        """Emit a ``clocks`` event with a host's clock offset and its error bound."""
         now = time.monotonic()
         fields = {"offset_s": round(host.offset.offset_s, 6), "error_s": round(host.offset.error_s(now), 6)}
         self._on_event({"event": "clocks", "host": host.name, "at": now, **fields})
 
 
-def _spread(times: Iterable[float]) -> float:
+def _time_span(times: Iterable[float]) -> float:
     """Return the interval between the earliest and latest timestamps."""
     ordered = sorted(times)
     return ordered[-1] - ordered[0]

@@ -32,40 +32,52 @@ class Heartbeats:
     """
 
     def __init__(self) -> None:
-        self._sent: dict[str, tuple[float, float]] = {}
-        self._waiting: dict[_Pair, list[dict[str, Any]]] = {}
+        self._sending_intervals: dict[str, tuple[float, float]] = {}
+        self._unconfirmed: dict[_Pair, list[dict[str, Any]]] = {}
         self._reported: dict[_Pair, bool] = {}
 
     def sending(self, host: str, since: float, until: float) -> list[dict[str, Any]]:
         """Record a host's interval of uninterrupted sending; return newly confirmed events."""
-        self._sent[host] = (since, until)
-        waiting = [pair for pair, events in self._waiting.items() if events[0]["sender"] == host]
-        return [event for pair in waiting for event in self._settle(pair)]
+        self._sending_intervals[host] = (since, until)
+        pairs = [pair for pair, events in self._unconfirmed.items() if events[0]["sender"] == host]
+        return [event for pair in pairs for event in self._pop_confirmed(pair)]
 
     def beat(self, sender: str, event: Event) -> list[dict[str, Any]]:
         """Record a receiver's report about a node on host ``sender``; return confirmed events."""
         pair = (event["pair"][0], event["pair"][1], event.get("port"), event.get("way"))
         since = event["at"] - REPORT_DELAY_S if event["since"] is None else event["since"]
-        self._waiting.setdefault(pair, []).append({**event, "since": since, "sender": sender})
-        return self._settle(pair)
+        self._unconfirmed.setdefault(pair, []).append({**event, "since": since, "sender": sender})
+        return self._pop_confirmed(pair)
 
-    def _settle(self, pair: _Pair) -> list[dict[str, Any]]:
-        events, certain = self._waiting[pair], list[dict[str, Any]]()
+    def _pop_confirmed(self, pair: _Pair) -> list[dict[str, Any]]:
+        """Pop a pair's confirmed events, and return those that change its reported reachability.
+
+        An event's ``through`` is false for a loss, which is confirmed once the sender is known to have been
+        sending at the time. Unconfirmed events stay queued.
+        """
+        events, confirmed = self._unconfirmed[pair], list[dict[str, Any]]()
         while events:
-            event, later = events[0], events[1:2]
+            event, next_events = events[0], events[1:2]
             if not event["through"]:
-                since, until = self._sent.get(event["sender"], (0.0, float("-inf")))
-                begun, gap = max(since, event["since"]), since > event["since"]
-                if gap and later and later[0]["since"] <= begun + _FIRST_S:  # the gap explains the loss
+                sending_since, sending_until = self._sending_intervals.get(
+                    event["sender"], (0.0, float("-inf"))
+                )
+                loss_start, has_sending_gap = (
+                    max(sending_since, event["since"]),
+                    sending_since > event["since"],
+                )
+                if (
+                    has_sending_gap and next_events and next_events[0]["since"] <= loss_start + _FIRST_S
+                ):  # the gap explains the loss
                     del events[0]
                     continue
-                if until < begun + (_IN_FLIGHT_S if gap else 0.0):
+                if sending_until < loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0):
                     break
-                event["since"] = begun
+                event["since"] = loss_start
             del events[0], event["sender"]
             if self._reported.get(pair) is not event["through"]:
                 self._reported[pair] = event["through"]
-                certain.append(event)
+                confirmed.append(event)
         if not events:
-            del self._waiting[pair]
-        return certain
+            del self._unconfirmed[pair]
+        return confirmed

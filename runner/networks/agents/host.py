@@ -41,12 +41,13 @@ class Host:
         return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **converted)
 
     def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        """Convert the times in a request, including those of scheduled fault changes, to the host's clock."""
         converted = dict(fields)
         to_host = self.offset.to_host
         if "changes" in converted:
             converted["changes"] = [
-                {**c, "at": to_host(c["at"]), "state": moved_state(c["state"], to_host)}
-                for c in converted["changes"]
+                {**change, "at": to_host(change["at"]), "state": moved_state(change["state"], to_host)}
+                for change in converted["changes"]
             ]
         if "at" in converted:
             converted["at"] = to_host(converted["at"])

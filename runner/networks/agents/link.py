@@ -66,11 +66,11 @@ class AgentLink:
     """
 
     def __init__(self, read_fd: int, write_fd: int, on_event: OnEvent) -> None:
-        self._read, self._write = read_fd, write_fd
+        self._read_fd, self._write_fd = read_fd, write_fd
         self._on_event = on_event
         self._waiting: dict[int, tuple[threading.Event, list[Mapping[str, Any]]]] = {}
         self._lock = threading.Lock()
-        self._next = 0
+        self._last_request_id = 0
         self.gone = False
         """Whether the agent's end is closed."""
         self.heard = time.monotonic()
@@ -78,7 +78,7 @@ class AgentLink:
         self._has_received = False
         """Whether a valid message has arrived. Earlier lines may be a login banner."""
         self.hello: Mapping[str, Any] = {}
-        self._thread = threading.Thread(target=self._run, name="agent-link", daemon=True)
+        self._thread = threading.Thread(target=self._read_messages, name="agent-link", daemon=True)
         self._thread.start()
 
     def handshake(self, *, within_s: float = 15.0, **fields: Any) -> Mapping[str, Any]:
@@ -98,29 +98,31 @@ class AgentLink:
         """Send a request and wait for its result. Raises LinkError.
 
         ``meanwhile`` is called about ten times a second while waiting and can raise to abort.
+
+        ``do`` is the request type, and ``eye`` addresses the agent's monitor process.
         """
-        done, box = threading.Event(), list[Mapping[str, Any]]()
+        done, replies = threading.Event(), list[Mapping[str, Any]]()
         with self._lock:
-            self._next += 1
-            number = self._next
-            self._waiting[number] = (done, box)
-        message = {"id": number, "do": do, **fields}
+            self._last_request_id += 1
+            request_id = self._last_request_id
+            self._waiting[request_id] = (done, replies)
+        message = {"id": request_id, "do": do, **fields}
         if eye:
             message["eye"] = True
-        sent = time.monotonic()
+        sent_at = time.monotonic()
         try:
             self._send(message)
-            if not _await(done, within_s, meanwhile):
+            if not _wait_for_reply(done, within_s, meanwhile):
                 raise LinkError(f"the agent did not respond to '{do}' within {within_s:g} s", "late")
         finally:
             with self._lock:
-                self._waiting.pop(number, None)
+                self._waiting.pop(request_id, None)
             # Without the request's fields, which may hold credentials.
-            outcome = box[0].get("error", "ok") if box else "no reply"
-            _log.debug("agent request '%s' took %.0f ms: %s", do, (time.monotonic() - sent) * 1e3, outcome)
-        if not box:
+            outcome = replies[0].get("error", "ok") if replies else "no reply"
+            _log.debug("agent request '%s' took %.0f ms: %s", do, (time.monotonic() - sent_at) * 1e3, outcome)
+        if not replies:
             raise LinkError(f"the agent exited before it responded to '{do}'", "lost")
-        reply = box[0]
+        reply = replies[0]
         if "error" in reply:
             raise LinkError(str(reply["error"]), str(reply.get("kind", "failed")))
         return reply.get("ok")
@@ -132,46 +134,48 @@ class AgentLink:
     def close(self) -> None:
         """Close the pipe. A local agent exits immediately, along with every process it started."""
         with self._lock:
-            if self._write >= 0:
-                os.close(self._write)
-            self._write = -1
+            if self._write_fd >= 0:
+                os.close(self._write_fd)
+            self._write_fd = -1
         if threading.current_thread() is not self._thread:
             self._thread.join(timeout=5)
 
     def _send(self, message: Mapping[str, Any]) -> None:
         data = json.dumps(message, separators=(",", ":")).encode() + b"\n"
         with self._lock:
-            if self.gone or self._write < 0:
+            if self.gone or self._write_fd < 0:
                 raise LinkError("the connection to the agent is closed", "lost")
             view = memoryview(data)
             try:
                 while view:
-                    view = view[os.write(self._write, view) :]
+                    view = view[os.write(self._write_fd, view) :]
             except OSError as error:
                 raise LinkError(f"the connection to the agent is closed ({error.strerror})", "lost") from None
 
-    def _run(self) -> None:
-        rest = b""
-        while len(rest) < MAX_LINE_BYTES:
+    def _read_messages(self) -> None:
+        """Handle the agent's lines until EOF; then wake all waiting requests and emit ``gone``."""
+        partial_line = b""
+        while len(partial_line) < MAX_LINE_BYTES:
             try:
-                data = os.read(self._read, 1 << 18)
+                data = os.read(self._read_fd, 1 << 18)
             except OSError:
                 data = b""
             if not data:
                 break
             self.heard = time.monotonic()
-            *lines, rest = (rest + data).split(b"\n")
+            *lines, partial_line = (partial_line + data).split(b"\n")
             for line in lines:
-                self._take(line)
+                self._handle_line(line)
         with self._lock:
             self.gone = True
             waiting = list(self._waiting.values())
         for done, _ in waiting:
             done.set()
-        os.close(self._read)
+        os.close(self._read_fd)
         self._on_event({"event": "gone"})
 
-    def _take(self, line: bytes) -> None:
+    def _handle_line(self, line: bytes) -> None:
+        """Pass an event to the callback, or a reply to the request that waits for it."""
         if not line.strip():
             return
         try:
@@ -181,33 +185,34 @@ class AgentLink:
         if not isinstance(message, dict):
             if not self._has_received:
                 return
-            start = redact(line[:1000].decode(errors="replace")).encode()[:200]
-            text = f"the agent sent a line that is not a valid protocol message: {start!r}"
+            excerpt = redact(line[:1000].decode(errors="replace")).encode()[:200]
+            text = f"the agent sent a line that is not a valid protocol message: {excerpt!r}"
             self._on_event({"event": "problem", "text": text})
             return
         self._has_received = True
         if "event" in message:
             self._on_event(message)
         else:
-            number = message.get("id")
+            request_id = message.get("id")
             with self._lock:
-                waiting = self._waiting.get(number) if isinstance(number, int) else None
+                waiting = self._waiting.get(request_id) if isinstance(request_id, int) else None
             if waiting:
-                waiting[1].append(message)
-                waiting[0].set()
+                replied, replies = waiting
+                replies.append(message)
+                replied.set()
 
 
-def _await(done: threading.Event, within_s: float, meanwhile: Callable[[], None] | None) -> bool:
+def _wait_for_reply(done: threading.Event, within_s: float, meanwhile: Callable[[], None] | None) -> bool:
     """Wait for ``done`` and return False on timeout.
 
     Time during which this process is suspended does not count, because it cannot receive replies then.
     """
-    left, part = within_s, STEP_S if meanwhile is None else MEANWHILE_S
-    while left > 0:
-        began = time.monotonic()
-        if done.wait(min(left, part)):
+    remaining_s, slice_s = within_s, STEP_S if meanwhile is None else MEANWHILE_S
+    while remaining_s > 0:
+        slice_start = time.monotonic()
+        if done.wait(min(remaining_s, slice_s)):
             return True
         if meanwhile is not None:
             meanwhile()
-        left -= min(time.monotonic() - began, part + STEP_S)
+        remaining_s -= min(time.monotonic() - slice_start, slice_s + STEP_S)
     return False

@@ -29,44 +29,57 @@ class ProbeRoutes:
     unreachable: frozenset[Pair] = frozenset()
 
     def rows(self) -> list[list[Any]]:
-        """Return the ``routes`` field of the agent protocol."""
-        return [[*pair, to[0][0], [list(one[1:]) for one in to]] for pair, to in self.routed.items()]
+        """Return the ``routes`` field: rows of sender, receiver, IP protocol and [address, port] targets."""
+        return [
+            [*pair, targets[0][0], [list(target[1:]) for target in targets]]
+            for pair, targets in self.routed.items()
+        ]
 
 
 def survey_routes(
     request: Callable[..., Any], hosts: Mapping[str, str], declared: Mapping[str, Collection[int]]
 ) -> ProbeRoutes:
     """Probe all pairs of nodes on different hosts, given each node's host and ports. Raises LinkError."""
-    arrived: dict[Pair, set[Target]] = {(a, b): set() for a in hosts for b in hosts if hosts[a] != hosts[b]}
+    arrived: dict[Pair, set[Target]] = {
+        (sender, receiver): set()
+        for sender in hosts
+        for receiver in hosts
+        if hosts[sender] != hosts[receiver]
+    }
 
-    def step(pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
+    def send_and_collect(pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
+        """Have the agents probe ``pairs``, and record the probes that have arrived so far."""
         reply = request("survey", eye=True, pairs=pairs, last=last, within_s=30)
-        for a, b, protocol, address, port in reply["arrived"]:
-            arrived[a, b].add((protocol, address, port))
+        for sender, receiver, protocol, address, port in reply["arrived"]:
+            arrived[sender, receiver].add((protocol, address, port))
 
-    def blocked() -> list[Pair]:
-        return [p for p, to in arrived.items() if sum(one[0] == _DATAGRAM for one in to) < _DATAGRAM_PORTS]
+    def udp_blocked() -> list[Pair]:
+        return [
+            pair
+            for pair, targets in arrived.items()
+            if sum(target[0] == _DATAGRAM for target in targets) < _DATAGRAM_PORTS
+        ]
 
     def unreachable() -> list[Pair]:
-        return [pair for pair in blocked() if not _choose_targets(arrived[pair])]
+        return [pair for pair in udp_blocked() if not _choose_targets(arrived[pair])]
 
     def probe(pairs: Sequence[Sequence[Any]]) -> None:
         for _ in range(ATTEMPTS if pairs else 0):
-            step(pairs)
-            step()
-            if not blocked():
+            send_and_collect(pairs)
+            send_and_collect()
+            if not udp_blocked():
                 return
             time.sleep(TRANSIT_S)
-        step()
+        send_and_collect()
 
-    step()  # all hosts listen before any sends
-    probe(blocked())
-    probe([(a, b, *declared[b]) for a, b in blocked()])
+    send_and_collect()  # all hosts listen before any sends
+    probe(udp_blocked())
+    probe([(sender, receiver, *declared[receiver]) for sender, receiver in udp_blocked()])
     if pairs := unreachable():
         dialed = _dialed_ports(request, list(hosts))
-        probe([(a, b, *dialed[b]) for a, b in pairs])
-    step(last=True)
-    routed = {pair: targets for pair in blocked() if (targets := _choose_targets(arrived[pair]))}
+        probe([(sender, receiver, *dialed[receiver]) for sender, receiver in pairs])
+    send_and_collect(last=True)
+    routed = {pair: targets for pair in udp_blocked() if (targets := _choose_targets(arrived[pair]))}
     return ProbeRoutes(routed, frozenset(unreachable()))
 
 
@@ -74,17 +87,19 @@ def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str
     """Return the ports at which each node has connections from the others, such as its published ports."""
     listening = request("sockets", eye=True, within_s=30)["listening"]
     dialed: dict[str, set[int]] = {node: set() for node in nodes}
+    # One block with all nodes, cut from itself, selects every pair.
     all_pairs = {"blocks": [nodes], "cut": [[0, 0]]}
-    for a, b, key, _ in request("streams", eye=True, of=all_pairs, within_s=30)["streams"]:
-        local, remote = (int(end.partition(".")[0]) for end in key.split(">"))
-        if local not in listening[a]:
-            dialed[b].add(remote)
+    for node_name, peer, stream_key, _ in request("streams", eye=True, of=all_pairs, within_s=30)["streams"]:
+        local, remote = (int(end.partition(".")[0]) for end in stream_key.split(">"))
+        if local not in listening[node_name]:
+            dialed[peer].add(remote)
     return dialed
 
 
 def _choose_targets(arrived: Collection[Target]) -> list[Target]:
     """Choose targets of one protocol, preferably TCP, that cover each open port and each address."""
-    protocol = min((one[0] for one in arrived if one[0] != _DATAGRAM), default=None)
-    usable = sorted(one for one in arrived if one[0] == protocol)
-    per_port, per_address = ({one[part]: one for one in usable}.values() for part in (2, 1))
+    # A target is (protocol, address, port). TCP's protocol number is lower than UDP's.
+    protocol = min((target[0] for target in arrived if target[0] != _DATAGRAM), default=None)
+    usable = sorted(target for target in arrived if target[0] == protocol)
+    per_port, per_address = ({target[position]: target for target in usable}.values() for position in (2, 1))
     return list(dict.fromkeys([*per_port, *per_address]))

@@ -25,31 +25,34 @@ def parse(line: bytes) -> Any:
 
 
 def _redacted(value: Any, field: str) -> Any:
+    """Redact a JSON value recursively. ``field`` is the key that holds it, which selects the method."""
     if field in _VERBATIM:
         return value
     if isinstance(value, str):
-        return REGISTRY.document(value) if field in _DOCUMENTS else _string(value, field in _MESSAGES)
+        return REGISTRY.document(value) if field in _DOCUMENTS else _redact_string(value, field in _MESSAGES)
     if isinstance(value, list):
         return [_redacted(item, field) for item in value]
     if not isinstance(value, dict):
         return value
     result: dict[str, Any] = {}
     for key, item in value.items():
-        name = shown = _string(key, field in _REASONS)
+        unique_key = redacted_key = _redact_string(key, field in _REASONS)
         copies = 1
-        while name in result:  # reasons that differed only in the removed text must keep their requests
+        while unique_key in result:  # reasons that differed only in the removed text must keep their requests
             copies += 1
-            name = f"{shown} ({copies})"
-        result[name] = _redacted(item, field if field in _DOCUMENTS else key)
+            unique_key = f"{redacted_key} ({copies})"
+        result[unique_key] = _redacted(item, field if field in _DOCUMENTS else key)
     return result
 
 
-def _string(text: str, is_message: bool) -> str:
+def _redact_string(text: str, is_message: bool) -> str:
     """Redact a string. In an unlisted field, text with a space is a message and the rest are identifiers."""
     if CUT in text:
+        # The agent has marked where to truncate. It sent some more text, so that a secret at the cut is
+        # recognized.
         kept, _, rest = text.partition(CUT)
         lookahead, _, rest = rest.partition(END)
-        return REGISTRY.text(kept + lookahead, len(kept)) + _string(rest, True)
+        return REGISTRY.text(kept + lookahead, len(kept)) + _redact_string(rest, True)
     if text.startswith("/") and not is_message:
         return text
     if is_message or " " in text:

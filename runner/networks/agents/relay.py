@@ -69,7 +69,7 @@ class Relay:
         self._lock = threading.Lock()
         self._link: AgentLink | None = None
         self._pipe: Pipe | None = None
-        self._seen = self._acknowledged = 0
+        self._last_seq = self._acknowledged_seq = 0
         self._closing = threading.Event()
         self._close_reason = ""
         """The reason that the link is permanently closed."""
@@ -91,8 +91,8 @@ class Relay:
         with self._lock:
             link, pipe = self._link, self._pipe
         if link is None or pipe is None:
-            raise self._absent()
-        began = time.monotonic()
+            raise self._disconnected_error()
+        sent_at = time.monotonic()
         if do == "renew":
             self._acknowledge(link)
         if do == "hello":
@@ -100,11 +100,11 @@ class Relay:
         try:
             reply = link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
         except LinkError as error:
-            if error.kind == "late" and link.heard < began:
+            if error.kind == "late" and link.heard < sent_at:
                 pipe.end()  # no data at all arrived, so the pipe is hung rather than the agent
-                raise self._absent() from None
+                raise self._disconnected_error() from None
             if error.kind == "lost":
-                raise self._absent() from None
+                raise self._disconnected_error() from None
             raise
         if do == "bye":  # the agent exits, and reconnecting would start a new one
             self._closing.set()
@@ -121,16 +121,18 @@ class Relay:
         if pipe is not None:
             pipe.end()
 
-    def _absent(self) -> LinkError:
+    def _disconnected_error(self) -> LinkError:
+        """Return the error for a request without a connection: ``lost`` if permanent, otherwise ``away``."""
         if self._close_reason:
             return LinkError(self._close_reason, "lost")
         return LinkError(f"the connection to the agent on {self._host} is interrupted", "away")
 
     def _acknowledge(self, link: AgentLink) -> None:
-        if self._seen > self._acknowledged:
+        """Acknowledge the received events, so that the agent can drop them from its replay buffer."""
+        if self._last_seq > self._acknowledged_seq:
             with contextlib.suppress(LinkError):
-                link.tell("ack", seq=self._seen)
-                self._acknowledged = self._seen
+                link.tell("ack", seq=self._last_seq)
+                self._acknowledged_seq = self._last_seq
 
     # -- connecting and reconnecting
 
@@ -140,13 +142,13 @@ class Relay:
         Raises LinkError if the agent rejects the run or was replaced, and OSError if no pipe can be opened.
         """
         pipe = self._connect()
-        link = AgentLink(pipe.read_fd, pipe.write_fd, lambda event: self._take(pipe, event))
+        link = AgentLink(pipe.read_fd, pipe.write_fd, lambda event: self._handle_event(pipe, event))
         try:
             within_s = max(within_s, pipe.greets_within_s)
-            hello = link.request("hello", seen=self._seen, within_s=within_s, **self._greeting)
+            hello = link.request("hello", seen=self._last_seq, within_s=within_s, **self._greeting)
             link.request("hello", **self._greeting)  # this reply follows all replayed events
-            if self.hello and (why := self._replaced(hello)):
-                raise LinkError(why, "refused")
+            if self.hello and (reason := self._replacement_reason(hello)):
+                raise LinkError(reason, "refused")
         except LinkError as error:
             link.close()
             pipe.end()
@@ -164,7 +166,7 @@ class Relay:
             pipe.end()
         return alive
 
-    def _replaced(self, hello: Mapping[str, Any]) -> str:
+    def _replacement_reason(self, hello: Mapping[str, Any]) -> str:
         """Explain how the original agent was replaced; return an empty string if it was not.
 
         Comparing PIDs is not enough, because the agent often gets the same PID after a reboot.
@@ -175,7 +177,7 @@ class Relay:
             return f"the agent on {self._host} exited, which ended its active faults; a new agent was started"
         return ""
 
-    def _take(self, pipe: Pipe, event: Mapping[str, Any]) -> None:
+    def _handle_event(self, pipe: Pipe, event: Mapping[str, Any]) -> None:
         """Handle an event from a pipe; called in its reader thread."""
         if event["event"] == "gone":
             with self._lock:
@@ -184,19 +186,19 @@ class Relay:
                 last_data_at = self._link.heard
                 self._link = self._pipe = None
             pipe.end()
-            self._come_back(last_data_at)
+            self._reconnect(last_data_at)
             return
         seq = event.get("seq")
         if isinstance(seq, int):
-            if seq <= self._seen:
+            if seq <= self._last_seq:
                 return
-            self._seen = seq
+            self._last_seq = seq
         self._on_event(event)
         link = self._link
-        if link is not None and self._seen - self._acknowledged >= ACK_EVERY:
+        if link is not None and self._last_seq - self._acknowledged_seq >= ACK_EVERY:
             self._acknowledge(link)
 
-    def _come_back(self, lost_at: float) -> None:
+    def _reconnect(self, lost_at: float) -> None:
         """Try to reconnect until the lease expires.
 
         ``lost_at`` is when data last arrived, because the pipe may have been hung since then.
@@ -228,6 +230,7 @@ class Relay:
                 return
             backoff_s = min(2 * backoff_s, MAX_BACKOFF_S)
 
-    def _give_up(self, why: str, *, healed: bool = False) -> None:
-        self._close_reason = why
-        self._on_event({"event": "gone", "why": why, "healed": healed})
+    def _give_up(self, reason: str, *, healed: bool = False) -> None:
+        """Close the link permanently, and emit ``gone``."""
+        self._close_reason = reason
+        self._on_event({"event": "gone", "why": reason, "healed": healed})

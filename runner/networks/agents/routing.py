@@ -28,40 +28,49 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     """Return one host's part of a request, or None if the request does not involve that host.
 
     For ``BY_QUERY_KEY``, ``host_of`` maps query keys to hosts instead of node names.
+
+    ``do`` is the request type. Each list or mapping in ``fields`` is reduced to the host's own nodes.
     """
-    converted = dict(fields)
+    host_fields = dict(fields)
     if fields.get("node") is not None:
-        return converted if host_of(fields["node"]) == host else None
+        return host_fields if host_of(fields["node"]) == host else None
     if do == "reconcile":
-        converted["changes"] = [_change(c, host, host_of) for c in fields["changes"]]
-        return converted
-    concerned = True
+        host_fields["changes"] = [_change_for_host(change, host, host_of) for change in fields["changes"]]
+        return host_fields
+    involves_host = True
     if fields.get("nodes") is not None and do != "sweep":
         nodes = fields["nodes"]
-        host_nodes = [n for n in nodes if host_of(n if isinstance(n, str) else n["name"]) == host]
-        converted["nodes"] = {n: nodes[n] for n in host_nodes} if isinstance(nodes, Mapping) else host_nodes
-        concerned = bool(converted["nodes"])
-    for part in ("gets", "fetch"):
-        if part in fields:
-            converted[part] = [g for g in fields[part] if host_of(g["node"]) == host]
-            concerned = part == "fetch" or bool(converted[part])
+        host_nodes = [
+            node for node in nodes if host_of(node if isinstance(node, str) else node["name"]) == host
+        ]
+        host_fields["nodes"] = (
+            {node: nodes[node] for node in host_nodes} if isinstance(nodes, Mapping) else host_nodes
+        )
+        involves_host = bool(host_fields["nodes"])
+    for field in ("gets", "fetch"):
+        if field in fields:
+            host_fields[field] = [query for query in fields[field] if host_of(query["node"]) == host]
+            involves_host = field == "fetch" or bool(host_fields[field])
     if do in ("load", "seek"):  # all hosts get a workload: a host that sends nothing may still read back
-        for part in ("streams", "walks", "reads", "finds"):
-            if part in fields:
-                converted[part] = [one for one in fields[part] if host_of(one["node"]) == host]
-        concerned = do == "load" or not fields.get("streams") or bool(converted["streams"])
+        for field in ("streams", "walks", "reads", "finds"):
+            if field in fields:
+                host_fields[field] = [item for item in fields[field] if host_of(item["node"]) == host]
+        involves_host = do == "load" or not fields.get("streams") or bool(host_fields["streams"])
     if "files" in fields:
-        converted["files"] = {n: path for n, path in fields["files"].items() if host_of(n) == host}
+        host_fields["files"] = {node: path for node, path in fields["files"].items() if host_of(node) == host}
     if do in BY_QUERY_KEY:
-        converted["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
-        concerned = bool(converted["of"])
-    for part in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
-        converted[part] = [p for p in fields[part] if host in (host_of(p[0]), host_of(p[1]))]
+        host_fields["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
+        involves_host = bool(host_fields["of"])
+    for field in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
+        host_fields[field] = [pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))]
     if "pairs" in fields:
+        # Only the receiver's host takes part in a ``measure`` request.
         ends = (1,) if do == "measure" else (0, 1)
-        converted["pairs"] = [p for p in fields["pairs"] if any(host_of(p[end]) == host for end in ends)]
-        concerned = do != "measure" or bool(converted["pairs"])
-    return converted if concerned else None
+        host_fields["pairs"] = [
+            pair for pair in fields["pairs"] if any(host_of(pair[end]) == host for end in ends)
+        ]
+        involves_host = do != "measure" or bool(host_fields["pairs"])
+    return host_fields if involves_host else None
 
 
 def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> dict[str, list[str]]:
@@ -70,12 +79,13 @@ def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> di
     Addresses that occur on several hosts, such as Docker's bridge address, are dropped unless the node has no
     others.
     """
-    hosts: dict[str, set[str]] = {}
+    hosts_by_address: dict[str, set[str]] = {}
     for node, node_addresses in addresses.items():
         for address in node_addresses:
-            hosts.setdefault(address, set()).add(host_of(node))
+            hosts_by_address.setdefault(address, set()).add(host_of(node))
     return {
-        node: [a for a in node_addresses if len(hosts[a]) == 1] or list(node_addresses)
+        node: [own_address for own_address in node_addresses if len(hosts_by_address[own_address]) == 1]
+        or list(node_addresses)
         for node, node_addresses in addresses.items()
     }
 
@@ -87,60 +97,70 @@ def with_host_addresses(
 
     An address does not identify a node if its host has several nodes, or if another host has it too.
     """
-    nodes_on = Counter(map(host_of, addresses))
-    uses = Counter(
+    node_counts = Counter(map(host_of, addresses))
+    address_counts = Counter(
         address
         for node_addresses in (*addresses.values(), *hosts.values())
         for address in set(node_addresses)
     )
-    usable = {
-        host: [a for a in node_addresses if uses[a] == 1]
-        for host, node_addresses in hosts.items()
-        if nodes_on[host] == 1
+    nat_addresses = {
+        host: [address for address in host_addresses if address_counts[address] == 1]
+        for host, host_addresses in hosts.items()
+        if node_counts[host] == 1
     }
     return {
-        n: list(dict.fromkeys([*node_addresses, *usable.get(host_of(n), ())]))
-        for n, node_addresses in addresses.items()
+        node: list(dict.fromkeys([*node_addresses, *nat_addresses.get(host_of(node), ())]))
+        for node, node_addresses in addresses.items()
     }
 
 
-def _change(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
+def _change_for_host(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
+    """Reduce a scheduled fault change to one host: drop the node conditions and events of other hosts."""
     state = {
-        part: {n: v for n, v in value.items() if host_of(n) == host}
-        if part in node_condition_kinds()
-        else value
-        for part, value in change["state"].items()
+        kind: {node: condition for node, condition in section.items() if host_of(node) == host}
+        if kind in node_condition_kinds()
+        else section
+        for kind, section in change["state"].items()
     }
     events = []
     for event in change.get("events", ()):
-        names = event.get("nodes")
-        host_nodes = None if names is None else [n for n in names if host_of(n) == host]
+        event_nodes = event.get("nodes")
+        host_nodes = None if event_nodes is None else [node for node in event_nodes if host_of(node) == host]
         if host_nodes is None or host_nodes:
             events.append(dict(event) if host_nodes is None else {**event, "nodes": host_nodes})
-    return {**change, "state": {p: v for p, v in state.items() if v}, "events": events}
+    return {
+        **change,
+        "state": {kind: section for kind, section in state.items() if section},
+        "events": events,
+    }
 
 
 def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: HostOf) -> Any:
-    """Merge the results in ``replies`` (host → result); ``order`` lists all nodes in order."""
-    parts = list(replies.values())
-    if len(parts) == 1:
-        return parts[0]
+    """Merge the hosts' results (host → result) of a request of type ``do``.
+
+    Mappings are united and lists are concatenated. ``order`` lists all nodes in network order.
+    """
+    results = list(replies.values())
+    if len(results) == 1:
+        return results[0]
     if do == "sockets":
-        return merge_graphs(parts, order)
+        return merge_graphs(results, order)
     merged: dict[str, Any] = {}
-    for reply in parts:
+    for reply in results:
         for key, value in reply.items():
-            before = merged.get(key)
+            previous = merged.get(key)
             if isinstance(value, Mapping):
-                merged[key] = {**(before or {}), **value}
+                merged[key] = {**(previous or {}), **value}
             elif isinstance(value, list):
-                merged[key] = [*(before or []), *value]
-            elif before is not None and key in ("at", "until") and do != "measure":
-                merged[key] = min(before, value)
+                merged[key] = [*(previous or []), *value]
+            elif previous is not None and key in ("at", "until") and do != "measure":
+                merged[key] = min(previous, value)
             else:
                 merged[key] = value
     if do == "sweep":
-        merged["reach"] = merge_reach({h: r["reach"] for h, r in replies.items()}, order, host_of)
+        merged["reach"] = merge_reach(
+            {host: host_reply["reach"] for host, host_reply in replies.items()}, order, host_of
+        )
     return merged
 
 
@@ -150,34 +170,36 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     A ``far`` endpoint is ``[local node, remote node, ports, ack_ms, acked]``. It forms a connection with the
     matching endpoint from the remote node's host; without a match, the connection is half-open.
     """
-    index = {n: i for i, n in enumerate(order)}
+    position = {node: i for i, node in enumerate(order)}
     # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node.
     remote_streams = {
-        (a, b, re.sub(r"\.\d+", "", ports)): (ack, acked)
-        for p in parts
-        for a, b, ports, ack, acked in p.get("far", ())
+        (local, remote, re.sub(r"\.\d+", "", ports)): (ack_ms, acked)
+        for table in parts
+        for local, remote, ports, ack_ms, acked in table.get("far", ())
     }
-    listening = {n: ports for p in parts for n, ports in p.get("listening", {}).items()}
+    listening = {node: ports for table in parts for node, ports in table.get("listening", {}).items()}
     remote_streams = _with_inner_ports(remote_streams, listening)
-    between: dict[tuple[str, str], list[int]] = {}
-    half: dict[tuple[str, str], None] = {}
-    for (a, b, ports), (ack, acked) in remote_streams.items():
-        here, _, there = ports.partition(">")
-        other = remote_streams.get((b, a, f"{there}>{here}"))
-        pair = (a, b) if index.get(a, -1) < index.get(b, -1) else (b, a)
-        if other is None:
-            half[pair] = None
-        elif pair[0] == a:
-            edge = between.setdefault(pair, [max(ack, other[0]), 0])
-            edge[0], edge[1] = min(edge[0], max(ack, other[0])), edge[1] + acked + other[1]
-    edges = [[*pair, *edge] for pair, edge in between.items()]
-    halves = [list(pair) for pair in half if pair not in between]
+    connections: dict[tuple[str, str], list[int]] = {}
+    half_open: dict[tuple[str, str], None] = {}
+    for (local, remote, ports), (ack_ms, acked) in remote_streams.items():
+        local_port, _, remote_port = ports.partition(">")
+        peer_end = remote_streams.get((remote, local, f"{remote_port}>{local_port}"))
+        pair = (local, remote) if position.get(local, -1) < position.get(remote, -1) else (remote, local)
+        if peer_end is None:
+            half_open[pair] = None
+        elif pair[0] == local:
+            # An edge is [ack_ms, acked]. A connection takes the larger ack_ms of its two ends; a pair takes
+            # the smallest of its connections, and the sum of acked.
+            edge = connections.setdefault(pair, [max(ack_ms, peer_end[0]), 0])
+            edge[0], edge[1] = min(edge[0], max(ack_ms, peer_end[0])), edge[1] + acked + peer_end[1]
+    edges = [[*pair, *edge] for pair, edge in connections.items()]
+    half_open_pairs = [list(pair) for pair in half_open if pair not in connections]
     return {
-        "at": min(p["at"] for p in parts),
-        "edges": [*(e for p in parts for e in p.get("edges", ())), *edges],
+        "at": min(table["at"] for table in parts),
+        "edges": [*(local_edge for table in parts for local_edge in table.get("edges", ())), *edges],
         "half": [
-            *(h for p in parts for h in p.get("half", ())),
-            *halves,
+            *(local_pair for table in parts for local_pair in table.get("half", ())),
+            *half_open_pairs,
         ],
         "listening": listening,
     }
@@ -190,63 +212,92 @@ def _with_inner_ports(
 
     Both endpoints agree only on the client's port. The client's key gets the port that the server sees.
     """
-    ends = {(a, b, *ports.split(">")): seen for (a, b, ports), seen in remote_streams.items()}
-    unmatched = {(a, b, here, there) for a, b, here, there in ends if (b, a, there, here) not in ends}
-    inner = {(b, a, there): here for a, b, here, there in unmatched}
-    renamed = {}
-    for (a, b, here, there), seen in ends.items():
-        is_client = (a, b, here, there) in unmatched and int(here) not in listening.get(a, ())
-        renamed[a, b, f"{here}>{inner.get((a, b, here), there) if is_client else there}"] = seen
-    return renamed
+    endpoints = {
+        (local, remote, *ports.split(">")): counters
+        for (local, remote, ports), counters in remote_streams.items()
+    }
+    unmatched = {
+        (local, remote, local_port, remote_port)
+        for local, remote, local_port, remote_port in endpoints
+        if (remote, local, remote_port, local_port) not in endpoints
+    }
+    server_ports = {
+        (remote, local, remote_port): local_port for local, remote, local_port, remote_port in unmatched
+    }
+    rekeyed = {}
+    for (local, remote, local_port, remote_port), counters in endpoints.items():
+        is_client = (local, remote, local_port, remote_port) in unmatched and int(
+            local_port
+        ) not in listening.get(local, ())
+        rekeyed[
+            local,
+            remote,
+            f"{local_port}>{server_ports.get((local, remote, local_port), remote_port) if is_client else remote_port}",
+        ] = counters
+    return rekeyed
 
 
 def merge_reach(parts: Mapping[str, Reply], order: Sequence[str], host_of: HostOf) -> dict[str, Any]:
     """Merge the hosts' reachability results, using the receiver's host for each pair."""
-    missing = {
-        (a, b)
+    unreachable = {
+        (sender, receiver)
         for host, reach in parts.items()
-        for i, j in reach["cut"]
-        for a in reach["blocks"][i]
-        for b in reach["blocks"][j]
-        if a != b and host_of(b) == host
+        for sender_block, receiver_block in reach["cut"]
+        for sender in reach["blocks"][sender_block]
+        for receiver in reach["blocks"][receiver_block]
+        if sender != receiver and host_of(receiver) == host
     }
-    return group_into_blocks(missing, order)
+    return group_into_blocks(unreachable, order)
 
 
 def group_into_blocks(missing: Collection[tuple[str, str]], order: Sequence[str]) -> dict[str, Any]:
-    """Group nodes into blocks with identical reachability, given the unreachable ordered pairs."""
-    rows = {
-        n: (
-            frozenset(b for b in order if (n, b) in missing),
-            frozenset(a for a in order if (a, n) in missing),
+    """Compress the unreachable (sender, receiver) pairs in ``missing`` into blocks and cuts.
+
+    A block lists nodes that have identical reachability. A cut ``[i, j]`` means that block ``i`` does not
+    reach block ``j``. ``order`` lists all nodes.
+    """
+    # A node's signature: the nodes that it cannot reach, and the nodes that cannot reach it.
+    signatures = {
+        node: (
+            frozenset(receiver for receiver in order if (node, receiver) in missing),
+            frozenset(sender for sender in order if (sender, node) in missing),
         )
-        for n in order
+        for node in order
     }
-    blocks: dict[Any, list[str]] = {}
+    nodes_by_signature: dict[Any, list[str]] = {}
     for name in order:
-        blocks.setdefault(rows[name], []).append(name)
-    named = list(blocks.values())
-    lost = [
+        nodes_by_signature.setdefault(signatures[name], []).append(name)
+    blocks = list(nodes_by_signature.values())
+    cuts = [
         [i, j]
-        for i, one in enumerate(named)
-        for j, other in enumerate(named)
-        if any((a, b) in missing for a in one for b in other if a != b)
+        for i, senders in enumerate(blocks)
+        for j, receivers in enumerate(blocks)
+        if any(
+            (sender, receiver) in missing
+            for sender in senders
+            for receiver in receivers
+            if sender != receiver
+        )
     ]
-    return {"blocks": named, "cut": lost}
+    return {"blocks": blocks, "cut": cuts}
 
 
-def _with_changes(former: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_changes(dropped: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapping[str, Any]:
     """Carry the still-valid changes of a dropped sample over into the next sample."""
-    if not former:
+    if not dropped:
         return sample
-    converted = dict(sample)
+    combined = dict(sample)
     for key in CHANGES:
-        old = {k: v for k, v in (former.get(key) or {}).items() if k not in former.get("asked", ())}
-        if old:
-            converted[key] = {**old, **(sample.get(key) or {})}
+        carried_over = {
+            name: value
+            for name, value in (dropped.get(key) or {}).items()
+            if name not in dropped.get("asked", ())
+        }
+        if carried_over:
+            combined[key] = {**carried_over, **(sample.get(key) or {})}
     if sample.get("sockets") is None:
-        converted["sockets"] = former.get("sockets")
-    return converted
+        combined["sockets"] = dropped.get("sockets")
+    return combined
 
 
 class SampleMerger:
@@ -264,42 +315,50 @@ class SampleMerger:
         self._waiting: dict[str, Mapping[str, Any]] = {}
         self._sockets: dict[str, Mapping[str, Any]] = {}
         """Host → its latest connection table."""
-        self._late: dict[str, Mapping[str, Any]] = {}
+        self._late_changes: dict[str, Mapping[str, Any]] = {}
         """Host → the changes from its late samples."""
-        self._latest = float("-inf")
+        self._latest_at = float("-inf")
         """The latest sample time received from any host."""
 
     def take(self, host: str, sample: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Add a host's sample and return the merged samples that are now complete."""
-        sample = _with_changes(self._late.pop(host, {}), sample)
-        if len(self._hosts) > 1 and sample["at"] < self._latest - LATE_S:
-            self._late[host] = sample
+        sample = _with_changes(self._late_changes.pop(host, {}), sample)
+        if len(self._hosts) > 1 and sample["at"] < self._latest_at - LATE_S:
+            self._late_changes[host] = sample
             return []
-        self._latest = max(self._latest, sample["at"])
-        done = [self._merged()] if host in self._waiting else []
+        self._latest_at = max(self._latest_at, sample["at"])
+        # A second sample from one host closes the round without the hosts that are still missing.
+        complete = [self._merge_round()] if host in self._waiting else []
         self._waiting[host] = sample
         if len(self._waiting) == len(self._hosts):
-            done.append(self._merged())
-        return done
+            complete.append(self._merge_round())
+        return complete
 
-    def _merged(self) -> dict[str, Any]:
-        parts, self._waiting = self._waiting, {}
+    def _merge_round(self) -> dict[str, Any]:
+        """Merge the waiting samples into one, and begin a new round."""
+        samples, self._waiting = self._waiting, {}
         if len(self._hosts) == 1:
-            return dict(parts[self._hosts[0]])
+            return dict(samples[self._hosts[0]])
         merged: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
-        for part in parts.values():  # merge the per-node fields
-            for key, value in part.items():
+        for sample in samples.values():  # merge the per-node fields
+            for key, value in sample.items():
                 if isinstance(value, Mapping) and key not in merged:
                     merged[key] = {}
                 if isinstance(merged.get(key), dict):
                     merged[key] |= value
-        merged["at"] = max(p["at"] for p in parts.values())
+        merged["at"] = max(host_sample["at"] for host_sample in samples.values())
         merged["swept"] = merged["at"] - KNOWN_AFTER_S
-        merged["took_s"] = max(p.get("took_s", 0.0) for p in parts.values())
-        if unread := [p["unread_s"] for p in parts.values() if "unread_s" in p]:
-            merged["unread_s"] = max(unread)
-        changed = {h: p["sockets"] for h, p in parts.items() if p.get("sockets") is not None}
-        self._sockets |= changed
-        if changed and len(self._sockets) == len(self._hosts):
+        merged["took_s"] = max(host_sample.get("took_s", 0.0) for host_sample in samples.values())
+        if unread_times := [
+            host_sample["unread_s"] for host_sample in samples.values() if "unread_s" in host_sample
+        ]:
+            merged["unread_s"] = max(unread_times)
+        changed_tables = {
+            host: host_sample["sockets"]
+            for host, host_sample in samples.items()
+            if host_sample.get("sockets") is not None
+        }
+        self._sockets |= changed_tables
+        if changed_tables and len(self._sockets) == len(self._hosts):
             merged["sockets"] = merge_graphs(list(self._sockets.values()), self._order)
         return merged

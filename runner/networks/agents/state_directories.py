@@ -111,9 +111,9 @@ def describe_record(record: Mapping[str, Any]) -> str:
     """Describe an undo record: the change, its node, and any reason that it was not undone."""
     kind = str(record.get("what"))
     text = KINDS.get(kind, kind)
-    for key, put in (("node", " of {}"), ("pid", " (process {})"), ("path", " ({})"), ("why", ": {}")):
+    for key, template in (("node", " of {}"), ("pid", " (process {})"), ("path", " ({})"), ("why", ": {}")):
         if record.get(key) is not None:
-            text += put.format(record[key])
+            text += template.format(record[key])
     return text
 
 
@@ -132,10 +132,14 @@ def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield one line per earlier run, summarizing its changes that were undone."""
     for owner in (*owners(records), ""):
-        owner_records = [r for r in records if (describe_owner(r["of"]) if r.get("of") else "") == owner]
+        owner_records = [
+            record
+            for record in records
+            if (describe_owner(record["of"]) if record.get("of") else "") == owner
+        ]
         counts = Counter(map(describe_record, owner_records))
         summary = ", ".join(
-            f"{text} ({n} times)" if n > 1 else text for text, n in counts.most_common(MAX_LISTED)
+            f"{text} ({count} times)" if count > 1 else text for text, count in counts.most_common(MAX_LISTED)
         )
         more = f" and {len(counts) - MAX_LISTED} more" if len(counts) > MAX_LISTED else ""
         if owner_records:
@@ -150,6 +154,8 @@ def run_keeping_down(way: str, what: str) -> str:
     """Describe the run that keeps the selected node down, or return an empty string.
 
     Only undo records on this machine are searched.
+
+    ``way`` and ``what`` are the method and the value of the node's selector, such as a unit's name.
     """
     for folder in folders():
         for record in read_open(str(folder)):
@@ -175,13 +181,15 @@ def run_heal_command(
 ) -> HealResult:
     """Run a local or remote ``heal`` command with ``sent`` on stdin, and return its result."""
     try:
-        done = subprocess.run(argv, input=sent, capture_output=True, timeout=HEAL_WITHIN_S, check=False)
-        return parse_heal_result(done.stdout)
+        process = subprocess.run(argv, input=sent, capture_output=True, timeout=HEAL_WITHIN_S, check=False)
+        return parse_heal_result(process.stdout)
     except (OSError, subprocess.TimeoutExpired) as error:
         return HealResult(left=(f"{folder} {failure}: {error}",))
     except (ValueError, AttributeError):
-        why = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or [f"code {done.returncode}"]
-        return HealResult(left=(f"{folder} {failure}: {why[0].removeprefix('seatrial: ')}",))
+        last_error_lines = process.stderr.decode(errors="replace").strip().splitlines()[-1:] or [
+            f"code {process.returncode}"
+        ]
+        return HealResult(left=(f"{folder} {failure}: {last_error_lines[0].removeprefix('seatrial: ')}",))
 
 
 def parse_heal_result(text: str | bytes) -> HealResult:
@@ -190,9 +198,9 @@ def parse_heal_result(text: str | bytes) -> HealResult:
     Raises ValueError or AttributeError if the line is malformed.
     """
     result = json.loads(text.splitlines()[-1] if text else text)
-    undone, left = (tuple(map(describe_record, result.get(key, ()))) for key in ("undone", "left"))
+    undone, remaining = (tuple(map(describe_record, result.get(key, ()))) for key in ("undone", "left"))
     former_owners = owners([*result.get("undone", ()), *result.get("left", ())])
-    return HealResult(undone, left, result.get("holder"), former_owners)
+    return HealResult(undone, remaining, result.get("holder"), former_owners)
 
 
 def heal_all() -> Iterator[tuple[Path, HealResult]]:
@@ -205,7 +213,7 @@ def heal_all() -> Iterator[tuple[Path, HealResult]]:
 
 
 def heal_within(within: Path, runs: Iterable[Path]) -> Iterator[tuple[Path, HealResult]]:
-    """Heal only the state directories of the runs in the absolute folder ``within``, which are ``runs``."""
+    """Heal only the state directories of ``runs``, the run directories in the absolute folder ``within``."""
     labs = {lab.name for run in runs if (lab := lab_folder(run.name, run))}
     for folder in folders():
         if folder.name in labs:
@@ -215,6 +223,7 @@ def heal_within(within: Path, runs: Iterable[Path]) -> Iterator[tuple[Path, Heal
 
 
 def _was_used_within(folder: Path, within: Path) -> bool:
+    """Return whether a run in the folder ``within`` used this state directory; False if it is unreadable."""
     try:
         with closing(StateFolder(str(folder), make=False)) as state:
             return was_used_within(state, str(within))
@@ -223,6 +232,7 @@ def _was_used_within(folder: Path, within: Path) -> bool:
 
 
 def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
+    """Heal and remove a state directory of the ``local`` driver, unless a live agent has locked it."""
     healed = heal(folder) if (folder / RECORDS).exists() else None
     if healed is None or healed.holder is None:
         _remove(folder)
@@ -248,9 +258,9 @@ def heal_and_remove(folder: Path) -> list[str]:
 
     If healing is incomplete, keep the directory and return descriptions of the leftovers.
     """
-    left: list[str] = []
+    leftovers: list[str] = []
     if (folder / RECORDS).exists():
-        left += heal(folder).left
-    if not left:
+        leftovers += heal(folder).left
+    if not leftovers:
         _remove(folder)
-    return left
+    return leftovers

@@ -43,8 +43,8 @@ Way = AgentWay
 
 def leftovers(way: AgentWay, within_s: float) -> list[str]:
     """Return what a run left on a host. In drivers written for the first release, ``left`` has no timeout."""
-    left: Callable[..., list[str]] = way.left
-    return left(within_s) if inspect.signature(left).parameters else left()
+    list_leftovers: Callable[..., list[str]] = way.left
+    return list_leftovers(within_s) if inspect.signature(list_leftovers).parameters else list_leftovers()
 
 
 def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
@@ -67,10 +67,10 @@ def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
     finally:
         os.close(to_agent[0])
         os.close(from_agent[1])
-    return Pipe(from_agent[0], to_agent[1], lambda: _end(child))
+    return Pipe(from_agent[0], to_agent[1], lambda: _kill_relay(child))
 
 
-def _end(child: subprocess.Popen[bytes]) -> None:
+def _kill_relay(child: subprocess.Popen[bytes]) -> None:
     """Kill a relay process; the daemon keeps running."""
     with contextlib.suppress(OSError):
         child.kill()
@@ -99,10 +99,10 @@ class CommandTransport:
         pipe = subprocess_pipe(self.attach, self.complaints)
         if not self.sent:
             return pipe
-        left = memoryview(self.sent)
+        unsent = memoryview(self.sent)
         with contextlib.suppress(BrokenPipeError):  # the relay exited, which the handshake will detect
-            while left:
-                left = left[os.write(pipe.write_fd, left) :]
+            while unsent:
+                unsent = unsent[os.write(pipe.write_fd, unsent) :]
         return replace(pipe, greets_within_s=UPLOAD_TIMEOUT_S)
 
     def left(self, within_s: float) -> list[str]:
@@ -116,12 +116,12 @@ def heal_and_list_leftovers(
     heal: Callable[[], state_directories.HealResult], run: str, within_s: float
 ) -> list[str]:
     """Heal a host and describe the leftovers, waiting up to ``within_s`` for the run's agent."""
-    until = time.monotonic() + within_s
+    deadline = time.monotonic() + within_s
     while True:
         healed = heal()
         if healed.holder is None or healed.holder.get("run") != run:
             return list(healed.left)
-        if time.monotonic() > until:
+        if time.monotonic() > deadline:
             pid = healed.holder.get("pid")
             return [f"the agent (pid {pid}) keeps the network locked until its lease expires"]
         time.sleep(0.2)

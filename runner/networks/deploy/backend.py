@@ -196,6 +196,10 @@ def backend_of(network: Network, *, name: str, folder: str) -> Backend:
 
 def predict_nodes(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
     """Return the nodes that a deployment will have. Raises NetworkError, Missing."""
-    listed = {g.name: tuple(NodeInfo(n, g.name, 0) for n in g.members) for g in network.groups if g.members}
-    rest = replace(network, groups=tuple(g for g in network.groups if not g.members))
-    return {**listed, **backend_of(rest, name=PLACEHOLDER, folder=folder).survey()}
+    listed_nodes = {
+        group.name: tuple(NodeInfo(name, group.name, 0) for name in group.members)
+        for group in network.groups
+        if group.members
+    }
+    unlisted_network = replace(network, groups=tuple(group for group in network.groups if not group.members))
+    return {**listed_nodes, **backend_of(unlisted_network, name=PLACEHOLDER, folder=folder).survey()}

@@ -31,11 +31,14 @@ class CommandBackend(Backend):
 
     def undo_record(self) -> Mapping[str, Any]:
         """Return the ``down`` command. Raise Missing if it or ``up`` cannot be run."""
-        env = {**{k: os.environ[k] for k in _TARGET_VARIABLES if k in os.environ}, **self.env}
-        for key, words in (("up", self.deploy.up), ("down", self.deploy.down)):
-            name = self._argv(words)[0]
-            if not shutil.which(self.folder / name if "/" in name else name, path=env.get("PATH")):
-                raise Missing(f"deploy.{key}: the program '{name}' is missing or not executable")
+        env = {
+            **{variable: os.environ[variable] for variable in _TARGET_VARIABLES if variable in os.environ},
+            **self.env,
+        }
+        for key, command in (("up", self.deploy.up), ("down", self.deploy.down)):
+            program = self._argv(command)[0]
+            if not shutil.which(self.folder / program if "/" in program else program, path=env.get("PATH")):
+                raise Missing(f"deploy.{key}: the program '{program}' is missing or not executable")
         argv, within_s = self._argv(self.deploy.down), self.deploy.within.seconds()
         return {"argv": argv, "env": env, "folder": str(self.folder), "within_s": within_s}
 
@@ -58,5 +61,5 @@ class CommandBackend(Backend):
             "'down'"
         )
 
-    def _argv(self, words: Sequence[str] | None) -> list[str]:
-        return [self.expand(word) for word in words or ()]
+    def _argv(self, command: Sequence[str] | None) -> list[str]:
+        return [self.expand(argument) for argument in command or ()]

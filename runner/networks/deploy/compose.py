@@ -93,30 +93,36 @@ class ComposeBackend(Backend):
         """Create all containers, and start those that do not wait for a ``start`` step."""
         self._model = model = self._render()
         groups = self._groups(model)
-        self._nodes = {node: one for nodes in groups.values() for node, one in nodes.items()}
+        self._nodes = {node: container for nodes in groups.values() for node, container in nodes.items()}
         copies = MountCopies(
             self._engine, records.folder().resolve() / (self.name + SUFFIX), self._file_image()
         )
         storage = ComposeStorage(self._engine, run, copies=copies)
         storage.copy_bind_mounts(model)
         compose = [*compose_command(), "--project-directory", str(self._project_directory())]
-        names = frozenset(one.name for one in self._nodes.values())
+        names = frozenset(container.name for container in self._nodes.values())
         self._project = ComposeProject(
             self, self._engine, model, compose=compose, nodes=names, storage=storage, logs=run / "logs"
         )
         self._require_images(report, meanwhile)
-        late = {c.labels[SERVICE] for g in self.network.groups if g.waits for c in groups[g.name].values()}
-        self._start_all_but(late | compose_model.sidecars(model, late), meanwhile)
+        late_services = {
+            container.labels[SERVICE]
+            for group in self.network.groups
+            if group.waits
+            for container in groups[group.name].values()
+        }
+        self._start_all_but(late_services | compose_model.sidecars(model, late_services), meanwhile)
         if crash := self.crash():
             raise crash
         self._tasks, self._is_deployed = compose_model.tasks(self._merged), True
 
-    def _start_all_but(self, late: set[str], meanwhile: Meanwhile) -> None:
+    def _start_all_but(self, late_services: set[str], meanwhile: Meanwhile) -> None:
+        """Start all services except the late ones, whose containers are only created. Raises NetworkError."""
         try:
-            if late:
+            if late_services:
                 self._project.up("--no-start", meanwhile=meanwhile)
-            if early := sorted(self._model["services"].keys() - late):
-                self._project.up("--detach", *early, meanwhile=meanwhile)
+            if early_services := sorted(self._model["services"].keys() - late_services):
+                self._project.up("--detach", *early_services, meanwhile=meanwhile)
         except NetworkError as error:
             if text := self._node_crash(also_restarted=True):  # a restart also makes a hook or sidecar fail
                 raise NetworkError(text).caused_by("node_exited") from None
@@ -124,26 +130,30 @@ class ComposeBackend(Backend):
             if isinstance(error, ComposeFailure):
                 self._project.exits.record_failed_start(self._project.containers(), str(error))
             raise NetworkError(f"{error}{hint}") from None
-        for one in self._project.containers():
-            if one.labels[SERVICE] in late and one.state != "created":
+        for container in self._project.containers():
+            if container.labels[SERVICE] in late_services and container.state != "created":
                 raise NetworkError(
-                    f"service '{one.labels[SERVICE]}' cannot wait: another service depends on it"
+                    f"service '{container.labels[SERVICE]}' cannot wait: another service depends on it"
                 )
-            self._project.digests[one.image] = one.image_id
+            self._project.digests[container.image] = container.image_id
 
     def failure_cause(self) -> str:
         """Describe the first node that has crashed. The ledger has the failures of other containers."""
         return self._node_crash(also_restarted=False)
 
     def _node_crash(self, *, also_restarted: bool) -> str:
-        for one in sorted(self._project.containers(), key=lambda container: container.name):
-            name = discovery.node_name(one.name, self.name)
+        """Describe the first node whose container has exited or is in a crash loop, or return "".
+
+        With ``also_restarted``, a container that runs again after a restart counts too.
+        """
+        for container in sorted(self._project.containers(), key=lambda container: container.name):
+            name = discovery.node_name(container.name, self.name)
             cause = {
-                "exited": f"exit code {one.code}",
-                "restarting": f"exit code {one.code}, crash loop",
-            }.get(one.state, "restarted by its policy" if also_restarted and one.restarts else "")
+                "exited": f"exit code {container.code}",
+                "restarting": f"exit code {container.code}, crash loop",
+            }.get(container.state, "restarted by its policy" if also_restarted and container.restarts else "")
             if cause and name in self._nodes:
-                output = self._project.last_output(one.id) or "no output"
+                output = self._project.last_output(container.id) or "no output"
                 return f"{name} ended before it was ready ({cause}): {output}"
         return ""
 
@@ -189,9 +199,9 @@ class ComposeBackend(Backend):
     def helper_digests(self) -> Mapping[str, str]:
         """Return the IDs of the images that only other services and hooks run."""
         images = {
-            one for service in self._model["services"].values() for one in compose_model.images(service)
+            image for service in self._model["services"].values() for image in compose_model.images(service)
         }
-        helpers = sorted(images - {one.image for one in self._nodes.values()})
+        helpers = sorted(images - {container.image for container in self._nodes.values()})
         return {image: self._project.digests[image] for image in helpers}
 
     def execute(
@@ -221,8 +231,8 @@ class ComposeBackend(Backend):
 
     def collect_logs(self, logs: Path) -> None:
         """Store the output of every container, after that of the containers that it replaced."""
-        for one in self._project.containers() if self._is_created else ():
-            self._project.append_log(one)
+        for container in self._project.containers() if self._is_created else ():
+            self._project.append_log(container)
         for log in logs.glob("*.collected"):
             log.replace(log.with_suffix(".log"))  # until now, a symlink to the engine's file
 
@@ -248,8 +258,10 @@ class ComposeBackend(Backend):
 
     def _config(self, *options: str) -> Model:
         """Merge and interpolate the files. The result may hold secrets, so it is never stored."""
-        files = [word for file in self.deploy.compose or () for word in ("--file", self.expand(file))]
-        argv = [*compose_command(), *files, "config", "--format", "json", *options]
+        file_options = [
+            argument for file in self.deploy.compose or () for argument in ("--file", self.expand(file))
+        ]
+        argv = [*compose_command(), *file_options, "config", "--format", "json", *options]
         result = run_tool(argv, within_s=COMMAND_TIMEOUT_S, folder=self.folder, env=self.env)
         if result.code:
             raise Missing(f"Compose rejects the deployment: {last_line(result.err)}", key="deploy")
@@ -264,31 +276,37 @@ class ComposeBackend(Backend):
         return hasattr(self, "_project")
 
     def _render(self) -> Model:
+        """Return the Compose model, isolated as this deployment's own project."""
         return compose_model.isolate(self._merged, self.name)
 
     def _groups(self, model: Model) -> discovery.Groups:
+        """Assign the model's containers to the scenario's groups."""
         return discovery.match_groups(list(compose_model.containers(model)), self.network, self.name)
 
     def _require_images(self, report: Report, meanwhile: Meanwhile) -> None:
         """Pull missing images, including those of later upgrades, and record their IDs."""
         services = self._model["services"].values()
-        local = {service["image"] for service in services if service.get("pull_policy") == "never"}
+        local_images = {service["image"] for service in services if service.get("pull_policy") == "never"}
         platforms = {
-            i: service.get("platform", "") for service in services for i in compose_model.images(service)
+            service_image: service.get("platform", "")
+            for service in services
+            for service_image in compose_model.images(service)
         }
-        later = [self.expand(image) for group in self.network.groups for image in group.images.values()]
-        for image in dict.fromkeys([*platforms, *later]):
-            inspect = self._engine.command("image", "inspect", "--format", "{{.Id}}", "--", image)
-            if (result := self.tool(inspect)).code:
-                if image in local:
+        upgrade_images = [
+            self.expand(image) for group in self.network.groups for image in group.images.values()
+        ]
+        for image in dict.fromkeys([*platforms, *upgrade_images]):
+            inspect_command = self._engine.command("image", "inspect", "--format", "{{.Id}}", "--", image)
+            if (result := self.tool(inspect_command)).code:
+                if image in local_images:
                     raise NetworkError(
                         f"the image {image} is missing: load it, or run 'docker compose build'"
                     )
                 report(f"pulling {image}")
                 platform = ["--platform", platforms[image]] if platforms.get(image) else []
-                pull = self._engine.command("pull", *platform, "--", image)
-                self.tool(pull, meanwhile=meanwhile).checked(f"the image pull of {image}")
-                result = self.tool(inspect)
+                pull_command = self._engine.command("pull", *platform, "--", image)
+                self.tool(pull_command, meanwhile=meanwhile).checked(f"the image pull of {image}")
+                result = self.tool(inspect_command)
             self._project.digests[image] = result.checked("'docker image inspect'").strip()
 
 
@@ -299,8 +317,8 @@ def _remove_resources(engine: DockerEngine, name: str, within_s: float) -> None:
         if not (commands := _removal_commands(engine, name)):
             return
         try:
-            for words in commands:
-                engine.ask(*words, within_s=within_s)
+            for arguments in commands:
+                engine.ask(*arguments, within_s=within_s)
         except NetworkError as error:
             failure = str(error)
             time.sleep(RETRY_S)
@@ -313,16 +331,20 @@ def _removal_commands(engine: DockerEngine, name: str) -> list[list[str]]:
     def labelled(*listing: str, label: str = LABEL) -> list[str]:
         return engine.ask(*listing, "--quiet", "--filter", f"label={label}={name}").split()
 
-    volumes, marker = labelled("volume", "ls"), name + OWNS
+    volumes, marker_prefix = labelled("volume", "ls"), name + OWNS
     # The containers of hooks have only Compose's label, whose value is just as unique.
     containers = sorted({*labelled("ps", "--all"), *labelled("ps", "--all", label=PROJECT)})
     steps = (
         (["rm", "--force", "--volumes"], containers),
         (["network", "rm"], labelled("network", "ls")),
-        (["volume", "rm", "--force"], [v.removeprefix(marker) for v in volumes if v.startswith(marker)]),
+        # A marker volume names an anonymous volume, which cannot have a label itself.
+        (
+            ["volume", "rm", "--force"],
+            [volume.removeprefix(marker_prefix) for volume in volumes if volume.startswith(marker_prefix)],
+        ),
         (["volume", "rm"], volumes),
     )
-    return [[*words, *ids] for words, ids in steps if ids]
+    return [[*arguments, *ids] for arguments, ids in steps if ids]
 
 
 @cache

@@ -47,7 +47,7 @@ class ComposeDriver(DockerDriver):
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Attach to the containers, and answer the agent's ``start_due`` events."""
-        super().open(folder, run=run, lease_s=lease_s, on_event=partial(self._hear, on_event))
+        super().open(folder, run=run, lease_s=lease_s, on_event=partial(self._handle_agent_event, on_event))
 
     def finish_starts(self) -> None:
         """Wait for the result of every start. Raises NetworkError if a hook still runs."""
@@ -64,15 +64,19 @@ class ComposeDriver(DockerDriver):
             self._progress.wait_for(lambda: not self._starts)
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
+        """Describe a node for its agent, including which of its starts the runner performs."""
         starts = "all" if self._starter.needs_every_start(node.name) else "first"
         return {**super()._described(node), "runner_starts": starts}
 
     def _replaced(self, name: str, by: str) -> None:
+        """Record a node's new container, and wake the starts that wait for it."""
         with self._progress:
             super()._replaced(name, by)
             self._progress.notify_all()
 
-    def _hear(self, forward: Callable[[Mapping[str, Any]], None], event: Mapping[str, Any]) -> None:
+    def _handle_agent_event(
+        self, forward: Callable[[Mapping[str, Any]], None], event: Mapping[str, Any]
+    ) -> None:
         """Forward an agent's event, or begin a start. This runs in a link's thread, which must not block."""
         if event["event"] != "start_due":
             forward(event)
@@ -80,9 +84,12 @@ class ComposeDriver(DockerDriver):
         with self._progress:
             if not self._is_closing:
                 self._starts += 1
-                threading.Thread(target=self._answer, args=(event["node"],), name="start").start()
+                threading.Thread(
+                    target=self._serve_start_request, args=(event["node"],), name="start"
+                ).start()
 
-    def _answer(self, node: str) -> None:
+    def _serve_start_request(self, node: str) -> None:
+        """Start a node for the agent, and emit ``driver_error`` if that fails."""
         try:
             self._start(node)
         except Exception as error:  # the agent would wait forever
@@ -96,15 +103,15 @@ class ComposeDriver(DockerDriver):
 
     def _start(self, node: str) -> None:
         """Start a node, and record a failure of Compose unless a fault stopped the node in the meantime."""
-        before, failure = self._await_tracking(node), ""
+        container, failure = self._await_tracking(node), ""
         try:
-            self._starter.start(node, self._check_open)
+            self._starter.start(node, self._raise_if_closing)
         except NetworkError as error:
-            self._check_open()
+            self._raise_if_closing()
             failure = str(error)
         reply = self.link.request("start_ended", node=node, error=failure or None)
         if failure and not reply["interrupted"]:
-            self._starter.ledger.failed(start_of(before), code=None, text=failure)
+            self._starter.ledger.failed(start_of(container), code=None, text=failure)
 
     def _await_tracking(self, node: str) -> Container:
         """Return a node's container once the agent tracks it, so that faults follow it from its start."""
@@ -116,11 +123,11 @@ class ComposeDriver(DockerDriver):
             is_tracked = self._progress.wait_for(
                 lambda: self._is_closing or self._containers[node].id == container.id, COMMAND_TIMEOUT_S
             )
-        self._check_open()
+        self._raise_if_closing()
         if not is_tracked:
             raise NetworkError(f"the agent did not find the new container {name}")
         return container
 
-    def _check_open(self) -> None:
+    def _raise_if_closing(self) -> None:
         if self._is_closing:
             raise NetworkError("the run has ended")

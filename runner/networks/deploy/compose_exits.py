@@ -69,8 +69,8 @@ class ExitRecorder:
             output,
         )
         self._changed = threading.Condition()
-        self._seen: set[tuple[str, str, int]] = set()
-        self._exits: Counter[str] = Counter()
+        self._handled_events: set[tuple[str, str, int]] = set()
+        self._exit_counts: Counter[str] = Counter()
         self._stopped: set[str] = set()
         """The containers whose last event is an exit."""
         self._retired: set[str] = set()
@@ -88,9 +88,9 @@ class ExitRecorder:
         except (ValueError, LookupError, TypeError):
             return
         with self._changed:
-            if key in self._seen or container in self._retired:
+            if key in self._handled_events or container in self._retired:
                 return
-            self._seen.add(key)
+            self._handled_events.add(key)
             if action == "start":
                 self._stopped.discard(container)
             elif action == "die":
@@ -102,94 +102,119 @@ class ExitRecorder:
     def audit(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
         """Wait for the events that these inspected containers imply, and record what is still missing."""
         with self._changed:
-            others = [c for c in containers if c.name not in self._nodes and c.id not in self._retired]
-            self._changed.wait_for(lambda: not any(map(self._is_behind, others)), within_s)
-            for one in others:
-                if one.state == "created" and one.code:
-                    self._ledger.failed(self._entry(one.labels, one.id), code=None, text="it cannot start")
-                elif self._is_behind(one) and one.state != "running":
-                    self._record(_Exit(one.id, one.labels, one.name, one.code, 0))
-                if self._is_behind(one):
-                    self._ledger.gap(f"Docker restarted {one.name}, but did not report why")
+            non_nodes = [
+                candidate
+                for candidate in containers
+                if candidate.name not in self._nodes and candidate.id not in self._retired
+            ]
+            self._changed.wait_for(lambda: not any(map(self._has_unrecorded_exit, non_nodes)), within_s)
+            for container in non_nodes:
+                if container.state == "created" and container.code:
+                    self._ledger.failed(
+                        self._ledger_entry(container.labels, container.id), code=None, text="it cannot start"
+                    )
+                elif self._has_unrecorded_exit(container) and container.state != "running":
+                    self._record(_Exit(container.id, container.labels, container.name, container.code, 0))
+                if self._has_unrecorded_exit(container):
+                    self._ledger.gap(f"Docker restarted {container.name}, but did not report why")
 
     def retire(self, containers: Sequence[Container]) -> None:
         """Account for containers that Seatrial is about to remove, and ignore their later exits."""
         self.audit(containers)
         with self._changed:
-            self._retired.update(one.id for one in containers)
+            self._retired.update(container.id for container in containers)
 
     def record_failed_start(self, containers: Sequence[Container], error: str) -> None:
         """Record an error of Compose that no exit explains, such as a failed hook or health check.
 
         It counts only if it names a running container or its service: other errors are the engine's.
         """
-        words = set(re.findall(r"[\w.-]+", error))
-        for one in containers:
-            if one.state == "running" and {one.name, service_of(one.labels)} & words:
-                self._ledger.failed(start_of(one), code=None, text=error)
+        error_words = set(re.findall(r"[\w.-]+", error))
+        for container in containers:
+            if container.state == "running" and {container.name, service_of(container.labels)} & error_words:
+                self._ledger.failed(start_of(container), code=None, text=error)
 
     def finish(
         self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S, is_cut_short: bool = False
     ) -> None:
         """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains."""
         self.audit(containers, within_s=within_s)
-        for one in containers:
-            if (one.is_unhealthy or one.is_health_pending) and one.name not in self._nodes:
-                entry = self._entry(one.labels, one.id)
+        for container in containers:
+            if (container.is_unhealthy or container.is_health_pending) and container.name not in self._nodes:
+                entry = self._ledger_entry(container.labels, container.id)
                 entry = replace(entry, kind="service") if entry.kind == "one_shot" else entry
-                text = "it is unhealthy" if one.is_unhealthy else "its health check has not passed"
-                may_retry = is_cut_short and one.is_health_pending
+                text = "it is unhealthy" if container.is_unhealthy else "its health check has not passed"
+                may_retry = is_cut_short and container.is_health_pending
                 self._ledger.failed(entry, code=None, text=text, may_retry=may_retry)
         with self._changed:
             self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
-            for ended in self._killed:
-                if not self._died_with_node(ended):
-                    self._report(ended)
+            for container_exit in self._killed:
+                if not self._died_with_node(container_exit):
+                    self._report(container_exit)
 
     def record_unfinished(self, container: Container, *, is_task: bool, is_cut_short: bool) -> None:
         """Record a container that still runs. Unless ``is_task``, it may be meant to."""
-        entry = self._entry(container.labels, container.id)
+        entry = self._ledger_entry(container.labels, container.id)
         if is_task or is_cut_short:
             self._ledger.unfinished(replace(entry, kind="one_shot"), is_cut_short=is_cut_short)
         else:
             self._ledger.unfinished(replace(entry, kind="service"), _AMBIGUOUS)
 
-    def _is_behind(self, container: Container) -> bool:
+    def _has_unrecorded_exit(self, container: Container) -> bool:
+        """Return whether a container's inspected state implies an exit that has not been recorded."""
         has_exited = container.state in ("exited", "dead") and container.id not in self._stopped
-        return has_exited or self._exits[container.id] < container.restarts
+        return has_exited or self._exit_counts[container.id] < container.restarts
 
-    def _record(self, ended: _Exit) -> None:
-        self._exits[ended.container] += 1
-        self._stopped.add(ended.container)
-        if ended.name in self._nodes:
-            self._node_exits.append((service_of(ended.labels), ended.at_ns))
-        elif ended.code == _SIGKILL and self._pid_owner(ended):
-            self._killed.append(ended)
+    def _record(self, container_exit: _Exit) -> None:
+        """Count an exit. Report it unless it is a node's, or a SIGKILL that a node's exit may explain."""
+        self._exit_counts[container_exit.container] += 1
+        self._stopped.add(container_exit.container)
+        if container_exit.name in self._nodes:
+            self._node_exits.append((service_of(container_exit.labels), container_exit.at_ns))
+        elif container_exit.code == _SIGKILL and self._pid_owner(container_exit):
+            self._killed.append(container_exit)
         else:
-            self._report(ended)
+            self._report(container_exit)
 
-    def _pid_owner(self, ended: _Exit) -> str:
-        return str(self._services.get(service_of(ended.labels), {}).get("pid", "").partition("service:")[2])
+    def _pid_owner(self, container_exit: _Exit) -> str:
+        """Return the service whose PID namespace the exited container shared, or an empty string."""
+        return str(
+            self._services.get(service_of(container_exit.labels), {}).get("pid", "").partition("service:")[2]
+        )
 
-    def _died_with_node(self, ended: _Exit) -> bool:
-        owner = self._pid_owner(ended)
-        return any(key == owner and abs(at - ended.at_ns) < _TOGETHER_NS for key, at in self._node_exits)
+    def _died_with_node(self, container_exit: _Exit) -> bool:
+        """Return whether the node that owns the container's PID namespace exited at about the same time."""
+        owner = self._pid_owner(container_exit)
+        return any(
+            service == owner and abs(node_exit_ns - container_exit.at_ns) < _TOGETHER_NS
+            for service, node_exit_ns in self._node_exits
+        )
 
-    def _report(self, ended: _Exit) -> None:
-        entry = self._entry(ended.labels, ended.container)
+    def _report(self, container_exit: _Exit) -> None:
+        """Enter an exit in the ledger, as a success or as a failure with the container's last output."""
+        entry = self._ledger_entry(container_exit.labels, container_exit.container)
         policy = restart_policy(self._services.get(entry.name, {}))
-        if ended.code == 0 and (entry.kind in TASKS or policy not in _ALWAYS):
+        if container_exit.code == 0 and (entry.kind in TASKS or policy not in _ALWAYS):
             self._ledger.succeeded(entry)
             return
-        if ended.container not in self._causes:  # once, so that a crash loop costs no further requests
-            self._causes[ended.container] = self._output(ended.container, ended.at_ns)
+        if (
+            container_exit.container not in self._causes
+        ):  # once, so that a crash loop costs no further requests
+            self._causes[container_exit.container] = self._output(
+                container_exit.container, container_exit.at_ns
+            )
         may_retry = entry.kind == "one_shot" and policy != "no"
-        self._ledger.failed(entry, code=ended.code, text=self._causes[ended.container], may_retry=may_retry)
+        self._ledger.failed(
+            entry, code=container_exit.code, text=self._causes[container_exit.container], may_retry=may_retry
+        )
 
-    def _entry(self, labels: Mapping[str, str], container: str) -> ledger.Container:
-        """Describe a container, given its ID: the success of its replacement is no retry."""
-        key = service_of(labels)
-        service = self._services.get(key, {})
+    def _ledger_entry(self, labels: Mapping[str, str], container: str) -> ledger.Container:
+        """Return the ledger's entry for a container.
+
+        The entry includes the container's ID, so that the success of a replacement does not count as a retry.
+        """
+        service_name = service_of(labels)
+        service = self._services.get(service_name, {})
         kind: ContainerKind = "one_shot"
         if HOOK in labels:
             kind = "init"
@@ -197,7 +222,7 @@ class ExitRecorder:
             kind = "service"
         if kind != "init" and service.get("network_mode", "").startswith("service:"):
             kind = kind if restart_policy(service) == "on-failure" else "sidecar"
-        return ledger.Container(key, kind, container)
+        return ledger.Container(service_name, kind, container)
 
 
 class ProjectEvents:
@@ -206,7 +231,13 @@ class ProjectEvents:
     def __init__(self, engine: DockerEngine, project: str, read: Callable[[bytes], None]) -> None:
         filters = ("type=container", f"label={PROJECT}={project}", "event=start", "event=die")
         # The project is new, so its whole history is replayed. That covers the time to connect.
-        options = ["--since", "1", "--format", "{{json .}}", *(f"--filter={one}" for one in filters)]
+        options = [
+            "--since",
+            "1",
+            "--format",
+            "{{json .}}",
+            *(f"--filter={event_filter}" for event_filter in filters),
+        ]
         self._argv, self._read = engine.command("events", *options), read
         self._lock, self._ended = threading.Lock(), threading.Event()
         self._client: subprocess.Popen[bytes] | None = None
@@ -222,6 +253,7 @@ class ProjectEvents:
         self._thread.join()
 
     def _run(self) -> None:
+        """Read ``docker events``, and restart that client whenever it exits, until ``end`` is called."""
         while True:
             with self._lock, suppress(OSError):  # the audit finds the exits that were missed
                 if self._ended.is_set():

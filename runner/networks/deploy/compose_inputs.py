@@ -44,7 +44,7 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     """
     project = os.path.dirname(files[0])
     paths = {os.path.join(project, ".env")}
-    pending, seen = [(file, project) for file in files], set(map(os.path.realpath, files))
+    pending, visited = [(file, project) for file in files], set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
         for keys, node in _scalars(file, _SKIPPED):
@@ -56,8 +56,8 @@ def inputs_of(files: Sequence[str]) -> list[str]:
             if os.path.commonpath([path, project]) == path or not os.path.exists(path):
                 continue
             paths.add(path)
-            if {"include", "extends"} & {*keys} and os.path.realpath(path) not in seen:
-                seen.add(os.path.realpath(path))
+            if {"include", "extends"} & {*keys} and os.path.realpath(path) not in visited:
+                visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     return sorted(paths)
 
@@ -67,11 +67,11 @@ def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
 
     Folders that contain ``project``, top-level folders and the host's state are left out.
     """
-    written = [config.get("file") for config in model.get("configs", {}).values()]
+    raw_paths = [config.get("file") for config in model.get("configs", {}).values()]
     for service in model["services"].values():
-        written += [mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind"]
-        written += [file if isinstance(file, str) else file["path"] for file in service.get("env_file", ())]
-    paths = {Path(text.replace("$$", "$")) for text in written if text}
+        raw_paths += [mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind"]
+        raw_paths += [file if isinstance(file, str) else file["path"] for file in service.get("env_file", ())]
+    paths = {Path(text.replace("$$", "$")) for text in raw_paths if text}
     return sorted(
         str(path)
         for path in paths
@@ -88,7 +88,7 @@ def variables_of(files: Sequence[str]) -> set[str]:
     """
     project = os.path.dirname(files[0])
     names, env_files = set(_IMPLICIT), set()
-    pending, seen = [(file, project) for file in files], set(map(os.path.realpath, files))
+    pending, visited = [(file, project) for file in files], set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
         env_files.add(os.path.join(base, ".env"))
@@ -100,8 +100,8 @@ def variables_of(files: Sequence[str]) -> set[str]:
                 continue
             if "env_file" in keys:
                 env_files.add(path)
-            elif {"include", "extends"} & {*keys} and os.path.realpath(path) not in seen:
-                seen.add(os.path.realpath(path))
+            elif {"include", "extends"} & {*keys} and os.path.realpath(path) not in visited:
+                visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     for path in filter(os.path.isfile, env_files):
         with suppress(OSError):
@@ -135,4 +135,8 @@ def _scalars(file: str, skipped: Collection[str] = ()) -> Iterator[tuple[tuple[s
         elif isinstance(node, yaml.SequenceNode):
             pending += [(keys, item) for item in node.value]
         elif isinstance(node, yaml.MappingNode):
-            pending += [((*keys, str(k.value)), v) for k, v in node.value if str(k.value) not in skipped]
+            pending += [
+                ((*keys, str(key_node.value)), value_node)
+                for key_node, value_node in node.value
+                if str(key_node.value) not in skipped
+            ]

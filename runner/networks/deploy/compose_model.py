@@ -43,9 +43,9 @@ def isolate(model: Model, name: str) -> Model:
         service.pop("profiles", None)  # the model has only the active services
         if service.pop("build", None):  # a build per trial would give each trial another image
             service.update(image=service.get("image") or f"{model['name']}-{key}", pull_policy="never")
-        if fixed := service.get("container_name"):
-            service["container_name"] = f"{name}-{fixed}"
-            _add_aliases(service, [fixed])
+        if container_name := service.get("container_name"):
+            service["container_name"] = f"{name}-{container_name}"
+            _add_aliases(service, [container_name])
         elif replicas(service) == 1:
             _add_aliases(service, [f"{model['name']}-{key}-1"])
         else:  # all replicas would share an alias
@@ -64,11 +64,12 @@ def _rename_hosts(model: Model, old: str, new: str) -> None:
             return list(map(renamed, value))
         return pattern.sub(new, value) if isinstance(value, str) else value
 
-    for holder in (*model["services"].values(), *model.get("configs", {}).values()):
-        holder.update({key: renamed(holder[key]) for key in _TEXT_KEYS if key in holder})
+    for definition in (*model["services"].values(), *model.get("configs", {}).values()):
+        definition.update({key: renamed(definition[key]) for key in _TEXT_KEYS if key in definition})
 
 
 def _shared_resources(model: Model) -> Iterator[str]:
+    """Describe the parts of a model that trials would share with each other or with the host."""
     for key, service in model["services"].items():
         if "provider" in service:
             yield f"service '{key}' is managed by a provider"
@@ -109,6 +110,7 @@ def _is_socket(source: Path) -> bool:
 
 
 def _add_aliases(service: Model, names: list[str]) -> None:
+    """Add DNS aliases to a service on each of its networks."""
     for key, network in service.get("networks", {}).items():
         aliases = [*(network or {}).get("aliases", ()), *names]
         service["networks"][key] = {**(network or {}), "aliases": list(dict.fromkeys(aliases))}
@@ -151,15 +153,19 @@ def tasks(model: Model) -> dict[str, bool]:
 
 def sidecars(model: Model, keys: Collection[str]) -> set[str]:
     """Return the other services that run in a namespace of these services, directly or indirectly."""
-    result = set(keys)
+    members = set(keys)
     while joined := {
-        key
-        for key, service in model["services"].items()
-        if key not in result
-        and any(service.get(ns) == f"service:{one}" for ns in _NAMESPACES for one in result)
+        service_name
+        for service_name, service in model["services"].items()
+        if service_name not in members
+        and any(
+            service.get(namespace_key) == f"service:{member}"
+            for namespace_key in _NAMESPACES
+            for member in members
+        )
     }:
-        result |= joined
-    return result - set(keys)
+        members |= joined
+    return members - set(keys)
 
 
 def images(service: Model) -> list[str]:
@@ -208,8 +214,8 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
     Compose cannot create or start a single replica. ``volumes`` maps mount points to the anonymous volumes
     that the container keeps.
     """
-    services, own = copy.deepcopy(model["services"]), own_service(model, key, container)
-    services[own] = service = copy.deepcopy(services[key])
+    services, own_key = copy.deepcopy(model["services"]), own_service(model, key, container)
+    services[own_key] = service = copy.deepcopy(services[key])
     service.pop("scale", None)
     service.get("deploy", {}).pop("replicas", None)
     for hook in service.get("pre_start", ()):
@@ -222,10 +228,16 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
         *(mount for mount in service.get("volumes", ()) if mount["target"] not in volumes),
         *({"type": "volume", "source": name, "target": target} for target, name in volumes.items()),
     ]
-    if own != key and is_first_replica(model, key, container):
-        for other in services.values():
-            other.update({ns: f"service:{own}" for ns in _NAMESPACES if other.get(ns) == f"service:{key}"})
-            if key in other.get("depends_on", {}):
-                other["depends_on"][own] = other["depends_on"].pop(key)
+    if own_key != key and is_first_replica(model, key, container):
+        for other_service in services.values():
+            other_service.update(
+                {
+                    namespace_key: f"service:{own_key}"
+                    for namespace_key in _NAMESPACES
+                    if other_service.get(namespace_key) == f"service:{key}"
+                }
+            )
+            if key in other_service.get("depends_on", {}):
+                other_service["depends_on"][own_key] = other_service["depends_on"].pop(key)
     declared = {**model.get("volumes", {}), **{name: {"external": True} for name in volumes.values()}}
     return {**model, "services": services, "volumes": declared}

@@ -57,7 +57,7 @@ class ComposeProject:
     ) -> None:
         self._backend, self._engine, self._model, self._compose = backend, engine, model, compose
         self._name, self._nodes, self._storage, self._logs = backend.name, nodes, storage, logs
-        self._planned = {one.name: one for one in compose_model.containers(model)}
+        self._planned = {container.name: container for container in compose_model.containers(model)}
         self._locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
         self._replaced: dict[str, Model] = {}
         """A node's container name → the model from which it was last created."""
@@ -82,12 +82,16 @@ class ComposeProject:
         backend, began, reported = self._backend, time.monotonic(), set[str]()
         while True:
             containers, waited_s = self.containers(), time.monotonic() - began
-            others = [(service_of(one.labels), one) for one in containers if one.name not in self._nodes]
+            non_nodes = [
+                (service_of(container.labels), container)
+                for container in containers
+                if container.name not in self._nodes
+            ]
             awaited = {
-                key
-                for key, one in others
-                if waited_s < self._wait_limit_s(one, tasks.get(key))
-                and not backend.deploy.allows_failure(key)
+                service
+                for service, container in non_nodes
+                if waited_s < self._wait_limit_s(container, tasks.get(service))
+                and not backend.deploy.allows_failure(service)
             }
             if not awaited or backend.is_abandoned():
                 break
@@ -96,12 +100,18 @@ class ComposeProject:
                 reported |= awaited
             time.sleep(SETTLE_POLL_S)
         self.exits.finish(containers, is_cut_short=bool(awaited))
-        for key, one in others:
-            if key in tasks and one.state in _UNFINISHED:
-                self.exits.record_unfinished(one, is_task=tasks[key], is_cut_short=key in awaited)
+        for service, container in non_nodes:
+            if service in tasks and container.state in _UNFINISHED:
+                self.exits.record_unfinished(
+                    container, is_task=tasks[service], is_cut_short=service in awaited
+                )
 
     def _wait_limit_s(self, container: Container, is_task: bool | None) -> float:
-        """Return how long the end of the run waits for a container. None stands for a long-running one."""
+        """Return how long the end of the run waits for a container.
+
+        ``is_task`` is True for a declared task, False for a possible task, and None for a long-running
+        service.
+        """
         if container.is_health_pending:
             return self._backend.deploy.within.seconds()
         if is_task is None or container.state not in _UNFINISHED:
@@ -114,15 +124,15 @@ class ComposeProject:
     def last_output(self, container: str, until_ns: int = 0) -> str:
         """Return a container's last line of output, or "". ``until_ns`` excludes that of later starts."""
         until = f"--until={until_ns // 10**9}.{until_ns % 10**9:09}"
-        lines = ("--tail=200", until) if until_ns else ("--tail=1",)
+        range_options = ("--tail=200", until) if until_ns else ("--tail=1",)
         with suppress(NetworkError):
-            log = self._backend.tool(self._engine.command("logs", *lines, container))
+            log = self._backend.tool(self._engine.command("logs", *range_options, container))
             return "" if log.code else last_line(log.out + log.err)
         return ""
 
-    def up(self, *words: str, model: Model | None = None, meanwhile: Meanwhile = nothing) -> None:
+    def up(self, *arguments: str, model: Model | None = None, meanwhile: Meanwhile = nothing) -> None:
         """Run ``docker compose up``."""
-        result = self._run(model or self._model, ("up", "--remove-orphans=false", *words), meanwhile)
+        result = self._run(model or self._model, ("up", "--remove-orphans=false", *arguments), meanwhile)
         try:
             result.checked("'docker compose up'")
         except NetworkError as error:
@@ -130,14 +140,18 @@ class ComposeProject:
 
     def run_stop_hooks(self, meanwhile: Meanwhile) -> None:
         """Let Compose stop the containers that have ``pre_stop`` hooks, and record a failure."""
-        hooked = [
-            one
-            for one in self.containers()
-            if one.state == "running" and self._model["services"][service_of(one.labels)].get("pre_stop")
+        with_hooks = [
+            container
+            for container in self.containers()
+            if container.state == "running"
+            and self._model["services"][service_of(container.labels)].get("pre_stop")
         ]
         # A recreated replica is a service of its own, and only in the model from which it was created.
-        models = {one.labels[SERVICE]: self._replaced.get(one.name, self._model) for one in hooked}
-        services = {key: model["services"][key] for key, model in models.items()}
+        models = {
+            container.labels[SERVICE]: self._replaced.get(container.name, self._model)
+            for container in with_hooks
+        }
+        services = {service: model["services"][service] for service, model in models.items()}
         volumes = {
             name: volume
             for model in (self._model, *models.values())
@@ -146,48 +160,65 @@ class ComposeProject:
         merged = {**self._model, "services": self._model["services"] | services, "volumes": volumes}
         output = ""
         try:
-            if hooked:
+            if with_hooks:
                 result = self._run(merged, ("stop", "--timeout=0", *services), meanwhile)
                 output = result.out + result.err
                 result.checked("its pre_stop hook or 'docker compose stop'")
         except NetworkError as error:
-            running = {one.id for one in self.containers() if one.state == "running"}
-            blamed = [one for one in hooked if f"{one.name} Error" in output]
-            for one in blamed or [one for one in hooked if one.id in running] or hooked:
+            running_ids = {container.id for container in self.containers() if container.state == "running"}
+            blamed = [container for container in with_hooks if f"{container.name} Error" in output]
+            for container in (
+                blamed or [container for container in with_hooks if container.id in running_ids] or with_hooks
+            ):
                 may_retry = self._backend.is_abandoned()
-                self._backend.ledger.failed(stop_of(one), code=None, text=str(error), may_retry=may_retry)
+                self._backend.ledger.failed(
+                    stop_of(container), code=None, text=str(error), may_retry=may_retry
+                )
 
-    def _run(self, model: Model, words: Sequence[str], meanwhile: Meanwhile) -> ToolResult:
+    def _run(self, model: Model, arguments: Sequence[str], meanwhile: Meanwhile) -> ToolResult:
         """Run a Compose command. The model may hold secrets, so it is passed on stdin."""
-        argv = [*self._compose, "--project-name", self._name, "--file", "-", *words]
+        argv = [*self._compose, "--project-name", self._name, "--file", "-", *arguments]
         log = self._logs / "deploy.log"
         return self._backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile)
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
         """Recreate a node's container and its sidecars, which must join its new namespaces. Start none."""
         planned = self._planned[name]
-        key, digest = planned.labels[SERVICE], self.digests[image or planned.image]
+        service, digest = planned.labels[SERVICE], self.digests[image or planned.image]
         with self._locks[name]:
             self._stop(name)
-            others = {one.name: one for one in self.containers()}
-            if (old := others.pop(name, None)) is None:
+            others = {container.name: container for container in self.containers()}
+            if (old_container := others.pop(name, None)) is None:
                 raise NetworkError(f"another process removed the container {name}")
-            is_replica = old.labels[SERVICE] != compose_model.own_service(self._model, key, name)
-            if old.state == "created" and old.image_id == digest and not wipe and not is_replica:
+            is_replica = old_container.labels[SERVICE] != compose_model.own_service(
+                self._model, service, name
+            )
+            if (
+                old_container.state == "created"
+                and old_container.image_id == digest
+                and not wipe
+                and not is_replica
+            ):
                 return Replacement()
-            sidecars = [others.pop(one) for one in self._sidecars(name) if one in others]
+            sidecars = [
+                others.pop(sidecar_name) for sidecar_name in self._sidecars(name) if sidecar_name in others
+            ]
             self.exits.retire(sidecars)
-            volumes = {one.name: self._remove(one) for one in (*sidecars, old)}
-            result = self._storage.wipe(old, others.values()) if wipe else Replacement()
+            volumes = {container.name: self._remove(container) for container in (*sidecars, old_container)}
+            result = self._storage.wipe(old_container, others.values()) if wipe else Replacement()
             wiped = set(volumes[name].values()) if wipe else set()
             model = self._model
-            for one in (name, *self._sidecars(name)):
-                kept = {path: volume for path, volume in volumes.get(one, {}).items() if volume not in wiped}
-                pinned = digest if one == name else self.digests[self._planned[one].image]
-                model = compose_model.single_container(model, self._key(one), one, pinned, kept)
+            for member in (name, *self._sidecars(name)):
+                kept_volumes = {
+                    path: volume for path, volume in volumes.get(member, {}).items() if volume not in wiped
+                }
+                image_id = digest if member == name else self.digests[self._planned[member].image]
+                model = compose_model.single_container(
+                    model, self._original_service(member), member, image_id, kept_volumes
+                )
             self._replaced[name] = model
             self.up(
-                "--no-deps", "--no-start", *map(self._service, (name, *self._sidecars(name))), model=model
+                "--no-deps", "--no-start", *map(self._own_service, (name, *self._sidecars(name))), model=model
             )
             return result
 
@@ -197,16 +228,23 @@ class ComposeProject:
         Compose writes inline configs and secrets, and runs the ``pre_start`` and ``post_start`` hooks.
         """
         with self._locks[name]:
-            containers = {one.name: one for one in self._engine.inspect([name, *self._sidecars(name)])}
+            containers = {
+                container.name: container for container in self._engine.inspect([name, *self._sidecars(name)])
+            }
             if name in containers and containers[name].state not in ("created", "exited"):
                 self._stop(name)  # Compose skips a container whose exit the engine has yet to handle
-            new = [
-                one
-                for one in self._sidecars(name)
-                if one in containers and containers[one].state == "created"
+            new_sidecars = [
+                sidecar
+                for sidecar in self._sidecars(name)
+                if sidecar in containers and containers[sidecar].state == "created"
             ]
-            words = ("--no-deps", "--no-recreate", "--detach", *map(self._service, (name, *new)))
-            self.up(*words, model=self._replaced.get(name), meanwhile=meanwhile)
+            arguments = (
+                "--no-deps",
+                "--no-recreate",
+                "--detach",
+                *map(self._own_service, (name, *new_sidecars)),
+            )
+            self.up(*arguments, model=self._replaced.get(name), meanwhile=meanwhile)
 
     def append_log(self, container: Container) -> None:
         """Append a container's output to that of the containers that it replaced, in ``NAME.collected``."""
@@ -217,23 +255,30 @@ class ComposeProject:
                 stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=COMMAND_TIMEOUT_S, check=False,
             )  # fmt: skip
 
-    def _key(self, name: str) -> str:
+    def _original_service(self, name: str) -> str:
+        """Return the service of the Compose file that the container with this name belongs to."""
         return service_of(self._planned[name].labels)
 
-    def _service(self, name: str) -> str:
-        return compose_model.own_service(self._model, self._key(name), name)
+    def _own_service(self, name: str) -> str:
+        """Return the service that has only this container, once the container has been recreated."""
+        return compose_model.own_service(self._model, self._original_service(name), name)
 
     def _sidecars(self, name: str) -> list[str]:
         """Return the names of the containers, other than nodes, that run in a container's namespaces."""
-        if not compose_model.is_first_replica(self._model, self._key(name), name):
+        if not compose_model.is_first_replica(self._model, self._original_service(name), name):
             return []
-        keys = compose_model.sidecars(self._model, {self._key(name)})
-        return [one for one in self._planned if self._key(one) in keys and one not in self._nodes]
+        sidecar_services = compose_model.sidecars(self._model, {self._original_service(name)})
+        return [
+            container_name
+            for container_name in self._planned
+            if self._original_service(container_name) in sidecar_services
+            and container_name not in self._nodes
+        ]
 
     def _stop(self, name: str) -> None:
         # First preempt its restart policy, with SIGKILL: an exit on SIGTERM could look like a crash.
         self._backend.tool(self._engine.command("kill", name))
-        self._retry("stop", "-t", "0", name)
+        self._run_docker_with_retries("stop", "-t", "0", name)
 
     def _remove(self, container: Container) -> Mapping[str, str]:
         """Remove a container, but keep its output; return its anonymous volumes by mount point.
@@ -242,18 +287,22 @@ class ComposeProject:
         """
         self.append_log(container)
         declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
-        volumes = {m.target: m.volume for m in container.mounts if m.volume and m.volume not in declared}
+        volumes = {
+            mount.target: mount.volume
+            for mount in container.mounts
+            if mount.volume and mount.volume not in declared
+        }
         for volume in volumes.values():
             self._engine.ask(
                 "volume", "create", "--label", f"{LABEL}={self._name}", self._name + OWNS + volume
             )
-        self._retry("rm", "--force", container.id)
+        self._run_docker_with_retries("rm", "--force", container.id)
         return volumes
 
-    def _retry(self, *words: str) -> None:
+    def _run_docker_with_retries(self, *arguments: str) -> None:
         """Run a ``docker`` command that fails if the container exits or restarts at the same time."""
         for _ in range(ATTEMPTS):
-            if not (result := self._backend.tool(self._engine.command(*words))).code:
+            if not (result := self._backend.tool(self._engine.command(*arguments))).code:
                 return
             time.sleep(RETRY_S)
-        result.checked(f"'docker {words[0]}'")
+        result.checked(f"'docker {arguments[0]}'")

@@ -53,6 +53,10 @@ class MountCopies:
             self.folder.rmdir()
 
     def _call(self, function: str, paths: Sequence[Path], sources: Sequence[Path], **options: Any) -> None:
+        """Call a function of the ``data_folder`` module, in a container if ``image`` is set.
+
+        That container mounts ``sources`` read-only.
+        """
         if not self._image:
             getattr(data_folder, function)(*map(str, paths), **options)
             return
@@ -77,13 +81,17 @@ class ComposeStorage:
     def copy_bind_mounts(self, model: Model) -> None:
         """Point writable bind mounts at copies, so that trials share no data. Raises OSError."""
         services = model["services"].values()
-        written = [m for service in services for m in writable_mounts(service, "bind")]
+        writable_binds = [bind for service in services for bind in writable_mounts(service, "bind")]
         # Resolved, because the copy of a symbolic link would lead back to the original.
-        copied = sorted({host_path(m).resolve() for m in written if holds_data(host_path(m))})
-        outermost = [path for path in copied if not any(parent in copied for parent in path.parents)]
+        sources = sorted(
+            {host_path(bind).resolve() for bind in writable_binds if holds_data(host_path(bind))}
+        )
+        outermost = [path for path in sources if not any(parent in sources for parent in path.parents)]
         for source in outermost:
             self._copies.copy(source, self._skipped)
-        for mount in (m for service in services for m in service.get("volumes", ()) if m["type"] == "bind"):
+        for mount in (
+            bind for service in services for bind in service.get("volumes", ()) if bind["type"] == "bind"
+        ):
             source = host_path(mount).resolve()
             if any(map(source.is_relative_to, outermost)):
                 mount["source"] = str(self._copies.of(source)).replace("$", "$$")
@@ -93,15 +101,15 @@ class ComposeStorage:
 
     def wipe(self, removed: Container, others: Iterable[Container]) -> Replacement:
         """Reset the storage of a removed container, unless other containers mount it. Raises OSError."""
-        foreign = [Path(mount.source) for other in others for mount in other.mounts]
+        other_sources = [Path(mount.source) for other in others for mount in other.mounts]
         wiped, shared = ["its container"], []
         for mount in removed.mounts:
             source = Path(mount.source)
-            owned = bool(mount.volume) or source.is_relative_to(self._copies.folder)
-            if not mount.writable or not (owned or source.is_dir()):
+            is_owned = bool(mount.volume) or source.is_relative_to(self._copies.folder)
+            if not mount.writable or not (is_owned or source.is_dir()):
                 continue
-            if not owned or any(
-                source.is_relative_to(other) or other.is_relative_to(source) for other in foreign
+            if not is_owned or any(
+                source.is_relative_to(other) or other.is_relative_to(source) for other in other_sources
             ):
                 shared.append(mount.target)
             else:
@@ -115,6 +123,7 @@ class ComposeStorage:
         return Replacement(True, f"{' and '.join(wiped)} replaced")
 
     def _reset(self, mount: Mount) -> None:
+        """Reset a mount: delete a volume, or copy a bind mount's original again."""
         if mount.volume:
             self._engine.ask("volume", "rm", "--force", mount.volume)
             return

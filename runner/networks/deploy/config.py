@@ -133,7 +133,7 @@ class Deploy(Values):
     def allows_failure(self, name: str, owner: str = "") -> bool:
         """Check whether ``may_fail`` matches a container, or the workload ``owner`` that it belongs to."""
         names = (name, owner, f"{owner}/{name}") if owner else (name,)
-        return any(fnmatchcase(one, pattern) for one in names for pattern in self.may_fail or ())
+        return any(fnmatchcase(candidate, pattern) for candidate in names for pattern in self.may_fail or ())
 
     @property
     def kind(self) -> str:
@@ -147,6 +147,7 @@ class Deploy(Values):
 
     @model_validator(mode="after")
     def _one_backend(self) -> Deploy:
+        """Require exactly one back end, only options that apply to it, and a valid timeout."""
         if sum(getattr(self, key) is not None for key in BACKENDS) != 1:
             raise ValueError(f"'deploy' needs exactly one of {', '.join(BACKENDS)}")
         for key in (key for entry in BACKENDS.values() for key in entry.options):

@@ -41,7 +41,7 @@ class DeployedDriver:
         self.defer_removal = False
         """Whether ``close`` leaves the deployment to a later call of ``remove`` or ``keep``."""
         self._record: DeploymentRecord | None = None
-        self._turn = ExitStack()
+        self._resource_lock = ExitStack()
         self._logs: Path | None = None
         """The folder for logs, while they remain to be collected."""
         self._replacements = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="replace")
@@ -51,9 +51,11 @@ class DeployedDriver:
         backend, self._run = self._backend, folder.resolve()
         backend.report = report
         try:
-            self._turn = wait_for_turn(backend.exclusive_resources(), self._run.parent, report, meanwhile)
+            self._resource_lock = wait_for_turn(
+                backend.exclusive_resources(), self._run.parent, report, meanwhile
+            )
         except OSError as error:
-            raise _failure(error, backend) from None
+            raise _deployment_error(error, backend) from None
         began = time.monotonic()
         self._record = DeploymentRecord(
             self.name, backend.deploy.kind, backend.undo_record(), run=folder.name, owner_folder=folder
@@ -66,7 +68,7 @@ class DeployedDriver:
             backend.create(folder.resolve(), lambda text: report(backend.masked(text)), meanwhile)
             digests = backend.version_digests()
         except (NetworkError, OSError) as error:
-            raise _failure(error, backend) from None
+            raise _deployment_error(error, backend) from None
         self._took_s = time.monotonic() - began
         self._attached.later_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
@@ -81,7 +83,7 @@ class DeployedDriver:
         try:
             self._attached.open(folder, run=run, lease_s=lease_s, on_event=self._handle_event)
         except NetworkError as error:  # a missing node is not bad input here, and its logs are needed
-            raise _failure(self._backend.crash() or error, self._backend) from None
+            raise _deployment_error(self._backend.crash() or error, self._backend) from None
         finally:
             self.nodes, self.link = self._attached.nodes, self._attached.link
         self._setup = DeployedSetup(self._backend, lambda: self.nodes, run=folder.resolve(), link=self.link)
@@ -118,7 +120,7 @@ class DeployedDriver:
         """Heal, collect the logs, and remove the deployment."""
         self._backend.cancel_replacements()
         self._replacements.shutdown(cancel_futures=True)
-        left = self._attached.close()
+        leftovers = self._attached.close()
         logs, self._logs = self._logs, None
         if logs is not None:
             try:
@@ -126,12 +128,12 @@ class DeployedDriver:
             except (NetworkError, OSError) as error:
                 with suppress(OSError), (logs / "deploy.log").open("a", encoding="utf-8") as file:
                     file.write(f"seatrial: the logs are incomplete: {error}\n")
-        return left if self.defer_removal else left + self.remove()
+        return leftovers if self.defer_removal else leftovers + self.remove()
 
     def remove(self) -> list[str]:
         """Remove the deployment, and describe any leftovers."""
         record, self._record = self._record, None
-        with self._turn:
+        with self._resource_lock:
             if record is None:
                 return []
             try:
@@ -148,7 +150,7 @@ class DeployedDriver:
             return ""
         self._backend.close_ledger()
         record.release()
-        self._turn.close()
+        self._resource_lock.close()
         return f"kept the deployment {self.name}: remove it with 'seatrial heal'"
 
     def saved(self, name: str) -> Mapping[str, str]:
@@ -179,11 +181,11 @@ class DeployedDriver:
             with suppress(RuntimeError):  # the run has ended
                 self._replacements.submit(self._replace, event["node"], event["version"], event["wipe"])
         elif event["event"] == "place" and event["pids"]:
-            self._located(event)
+            self._handle_location(event)
         self._on_event(event)
 
-    def _located(self, event: Mapping[str, Any]) -> None:
-        """Report a node's first start, from which the judge knows its version; later, follow its address."""
+    def _handle_location(self, event: Mapping[str, Any]) -> None:
+        """Handle a ``place`` event: report a node's first start with its version, or update its address."""
         node = event["node"]
         if event["why"] == "found":
             version = group_of(self.network, node).version
@@ -191,7 +193,8 @@ class DeployedDriver:
             self._on_event({**started, "why": "first", **({"version": version} if version else {})})
         elif event["addresses"]:
             self.nodes = tuple(
-                replace(n, address=event["addresses"][0]) if n.name == node else n for n in self.nodes
+                replace(info, address=event["addresses"][0]) if info.name == node else info
+                for info in self.nodes
             )
 
     def _replace(self, node: str, version: str | None, wipe: bool) -> None:
@@ -206,6 +209,7 @@ class DeployedDriver:
             self._on_event({"event": "driver_error", "text": text})
 
 
-def _failure(error: NetworkError | OSError, backend: Backend) -> NetworkError:
+def _deployment_error(error: NetworkError | OSError, backend: Backend) -> NetworkError:
+    """Wrap an error as a failed deployment, keeping its cause and masking secrets."""
     cause = error.cause if isinstance(error, NetworkError) else ""
     return NetworkError(backend.masked(f"the deployment failed: {error}")).caused_by(cause)

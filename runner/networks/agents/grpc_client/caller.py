@@ -38,28 +38,29 @@ class Caller:
         self._entry, self._schema, self._connect = entry, schema, connect
         self._metadata = tuple((name.lower(), value) for name, value in entry.get("headers", {}).items())
         self._lock = threading.Lock()
-        self._open: tuple[Tunnel, grpc.Channel] | None = None
+        self._connection: tuple[Tunnel, grpc.Channel] | None = None
         self._method: Method | None = None
-        self._timeout_s = self._began = self._link_s = 0.0
+        self._timeout_s = self._call_started_at = self._link_s = 0.0
 
     def call(self, params: Any, timeout_s: float) -> Outcome:
         """Call the method and return the outcome. Raises InvalidQuery."""
         with self._lock:
             self._timeout_s = timeout_s
             while True:
-                reused = self._open is not None
-                tunnel, _ = self._open = self._open or self._open_channel()
+                reused = self._connection is not None
+                tunnel, _ = self._connection = self._connection or self._open_channel()
                 try:
-                    return self._read(params)
+                    return self._call_and_decode(params)
                 except grpc.RpcError as error:
-                    outcome, code = self._failure(error, tunnel), error.code().name
+                    outcome, code = self._failure_outcome(error, tunnel), error.code().name
                 # A new channel avoids grpcio's reconnect backoff, which would count as downtime.
                 if code == "UNAVAILABLE" or tunnel.why:
                     self.close()
-                if not reused or self._open is not None:  # otherwise the node may have restarted
+                if not reused or self._connection is not None:  # otherwise the node may have restarted
                     return outcome
 
     def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
+        """Open a tunnel to the node, and a gRPC channel through that tunnel."""
         tunnel, entry, self._method = self._connect(), self._entry, None
         host = (entry.get("tls") or {}).get("server_name") or entry.get("host") or "127.0.0.1"
         options = {
@@ -73,18 +74,21 @@ class Caller:
         # The agent adds TLS.
         return tunnel, grpc.insecure_channel(f"unix-abstract:{tunnel.name}", list(options.items()))
 
-    def _start(self, method: str, request: bytes) -> Any:
+    def _start_call(self, method: str, request: bytes) -> Any:
         """Start a call and return its messages. On the wire, a unary response is a stream of one."""
-        assert self._open is not None
-        tunnel, channel = self._open
-        self._began, self._link_s = time.monotonic(), tunnel.link_s
+        assert self._connection is not None
+        tunnel, channel = self._connection
+        self._call_started_at, self._link_s = time.monotonic(), tunnel.link_s
         invoke: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(f"/{method}")
         return invoke(request, timeout=self._timeout_s, metadata=self._metadata)
 
     def _reflect(self, **field: Any) -> list[bytes]:
+        """Send a server reflection request, and return the serialized file descriptors."""
         request = ServerReflectionRequest(**field).SerializeToString()
         for version in ("v1alpha", "v1"):  # their messages are identical
-            call = self._start(f"grpc.reflection.{version}.ServerReflection/ServerReflectionInfo", request)
+            call = self._start_call(
+                f"grpc.reflection.{version}.ServerReflection/ServerReflectionInfo", request
+            )
             try:
                 response = ServerReflectionResponse.FromString(next(call, b""))
                 return list(response.file_descriptor_response.file_descriptor_proto)
@@ -97,10 +101,11 @@ class Caller:
                 call.cancel()
         raise InvalidQuery("the server does not offer reflection; set 'descriptors' to a descriptor set")
 
-    def _read(self, params: Any) -> Outcome:
+    def _call_and_decode(self, params: Any) -> Outcome:
+        """Call the method, and return its response as a JSON body of at most ``MAX_BODY`` bytes."""
         name = self._entry["grpc"]
         method = self._method = self._method or Method(self._schema or Schema(self._reflect), name)
-        call, size = self._start(name, method.encode(params)), 0
+        call, size = self._start_call(name, method.encode(params)), 0
         messages: list[bytes] = []
         try:
             for message in islice(call, self._entry.get("messages") if method.is_stream else None):
@@ -122,12 +127,13 @@ class Caller:
         body = json.dumps(documents if method.is_stream else documents[0], sort_keys=True)
         return {"status": 200, "body": body} if len(body) <= MAX_BODY else {"why": "too large"}
 
-    def _failure(self, error: grpc.RpcError, tunnel: Tunnel) -> Outcome:
+    def _failure_outcome(self, error: grpc.RpcError, tunnel: Tunnel) -> Outcome:
+        """Convert a gRPC error to an outcome. A timeout that the runner mostly caused is ``RELAY_LATE``."""
         code, details = error.code().name, error.details() or ""
-        overrun_s = time.monotonic() - self._began - self._timeout_s
+        overrun_s = time.monotonic() - self._call_started_at - self._timeout_s
         if code == "DEADLINE_EXCEEDED" or (code == "CANCELLED" and overrun_s >= 0):
-            own_s = max(tunnel.link_s - self._link_s, overrun_s)
-            return {"why": RELAY_LATE if own_s > self._timeout_s / 2 else "timeout"}
+            runner_delay_s = max(tunnel.link_s - self._link_s, overrun_s)
+            return {"why": RELAY_LATE if runner_delay_s > self._timeout_s / 2 else "timeout"}
         if code == "RESOURCE_EXHAUSTED" and "larger than max" in details:
             return {"why": "too large"}
         if tunnel.why:
@@ -140,7 +146,7 @@ class Caller:
 
     def close(self) -> None:
         """Close the channel, which cancels a call in flight."""
-        opened, self._open = self._open, None
-        if opened is not None:
-            opened[0].close()
-            opened[1].close()
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection[0].close()
+            connection[1].close()

@@ -30,32 +30,35 @@ class GrpcDispatcher:
 
     def __init__(self, request: Callable[..., Any], host_of: Callable[[str], str]) -> None:
         self._request, self._host_of = request, host_of
-        self._numbers: dict[str, int] = {}
+        self._query_ids: dict[str, int] = {}
         self._callers: dict[int, Caller] = {}
         self._tunnels: WeakValueDictionary[int, Tunnel] = WeakValueDictionary()
         self._counter = count()
-        self._schema_in = cache(Schema.from_file)
+        self._load_schema = cache(Schema.from_file)
         self._closed = False
 
     def register(self, do: str, entry: Mapping[str, Any]) -> dict[str, Any]:
         """Take over a gRPC entry of a request, and return the entry for the agent. Raises LinkError."""
         host = self._host_of(entry["node"])
         identity = json.dumps([do, host, {**entry, "post": None}], sort_keys=True)
-        number = self._numbers.setdefault(identity, next(self._counter))
-        if number not in self._callers:
+        query_id = self._query_ids.setdefault(identity, next(self._counter))
+        if query_id not in self._callers:
             try:
-                schema = self._schema_in(Path(entry["descriptors"])) if entry.get("descriptors") else None
+                schema = self._load_schema(Path(entry["descriptors"])) if entry.get("descriptors") else None
             except InvalidQuery as error:
                 raise LinkError(str(error), "refused") from None
-            self._callers[number] = Caller(entry, schema, partial(self._connect, host, entry))
-        return {"call": number, **{key: entry[key] for key in _SCHEDULING if key in entry}}
+            self._callers[query_id] = Caller(entry, schema, partial(self._connect, host, entry))
+        return {"call": query_id, **{key: entry[key] for key in _SCHEDULING if key in entry}}
 
     def _connect(self, host: str, entry: Mapping[str, Any]) -> Tunnel:
+        """Open a tunnel through the agent on ``host`` to the node that ``entry`` queries."""
         if self._closed:
             raise InvalidQuery("the run has ended")
-        number = next(self._counter)
-        forward = partial(self._request, host, "forward", node=entry["node"], stream=number)
-        tunnel = self._tunnels[number] = Tunnel(forward, {k: entry.get(k) for k in ("host", "port", "tls")})
+        stream_id = next(self._counter)
+        forward = partial(self._request, host, "forward", node=entry["node"], stream=stream_id)
+        tunnel = self._tunnels[stream_id] = Tunnel(
+            forward, {k: entry.get(k) for k in ("host", "port", "tls")}
+        )
         return tunnel
 
     def take(self, event: Mapping[str, Any]) -> None:
@@ -68,10 +71,12 @@ class GrpcDispatcher:
             tunnel.receive(event)
 
     def _reply(self, event: Mapping[str, Any]) -> None:
+        """Execute the call that an agent requested, and send the outcome back to that agent."""
         with suppress(LinkError):
             self._request(event["host"], "called", call=event["call"], **self._outcome(event))
 
     def _outcome(self, event: Mapping[str, Any]) -> Outcome:
+        """Execute a requested call, unless the request has arrived too late."""
         if time.monotonic() - event["at"] > GRACE_S:
             return {"why": RELAY_LATE}
         try:

@@ -36,7 +36,7 @@ class Schema:
         """Read a descriptor set. Raises InvalidQuery."""
         schema = cls()
         try:
-            schema._add(FileDescriptorSet.FromString(input_files.read_bytes(path)).file)
+            schema._add_files(FileDescriptorSet.FromString(input_files.read_bytes(path)).file)
         except OSError as error:
             raise InvalidQuery(f"{path} cannot be read: {error.strerror}") from None
         except (DecodeError, InvalidQuery):
@@ -48,15 +48,16 @@ class Schema:
 
     def load(self, **request: str) -> None:
         """Add the files that a reflection request returns, with their imports."""
-        self._add(map(FileDescriptorProto.FromString, self._reflect(**request)))
+        self._add_files(map(FileDescriptorProto.FromString, self._reflect(**request)))
 
-    def _add(self, files: Iterable[FileDescriptorProto]) -> None:
-        new = {file.name: file for file in files if file.name not in self._files}
-        self._files |= new
-        for file in new.values():
-            self._build(file)
+    def _add_files(self, files: Iterable[FileDescriptorProto]) -> None:
+        new_files = {file.name: file for file in files if file.name not in self._files}
+        self._files |= new_files
+        for file in new_files.values():
+            self._add_to_pool(file)
 
-    def _build(self, file: FileDescriptorProto) -> None:
+    def _add_to_pool(self, file: FileDescriptorProto) -> None:
+        """Add a file to the pool after its imports. If the pool rejects it, repair it and try again."""
         if file.name in self._added:
             return
         self._added.add(file.name)
@@ -64,25 +65,32 @@ class Schema:
             if name not in self._files:
                 self.load(file_by_filename=name)
             # Go servers often lack imports that only define options, such as gogo.proto.
-            self._build(self._files.setdefault(name, FileDescriptorProto(name=name)))
+            self._add_to_pool(self._files.setdefault(name, FileDescriptorProto(name=name)))
         with suppress(TypeError):
             self.pool.AddSerializedFile(file.SerializeToString())
             return
-        self._repair(file)
+        self._repair_imports(file)
         try:
             self.pool.AddSerializedFile(file.SerializeToString())
         except TypeError as error:
             raise InvalidQuery(f"{file.name} is unusable ({error}); set 'descriptors'") from None
 
-    def _repair(self, file: FileDescriptorProto) -> None:
+    def _repair_imports(self, file: FileDescriptorProto) -> None:
         """Import the types that a file uses without an import, and drop fields whose type is unavailable."""
-        messages = dict(_messages(f".{file.package}" if file.package else "", file.message_type))
-        defined = {*messages, *(f"{name}.{e.name}" for name, m in messages.items() for e in m.enum_type)}
-        defined |= {f".{file.package}.{e.name}".replace("..", ".") for e in file.enum_type}
+        messages = dict(_walk_messages(f".{file.package}" if file.package else "", file.message_type))
+        defined_types = {
+            *messages,
+            *(f"{name}.{enum.name}" for name, parent in messages.items() for enum in parent.enum_type),
+        }
+        defined_types |= {f".{file.package}.{enum.name}".replace("..", ".") for enum in file.enum_type}
         for message in messages.values():
-            for field in [f for f in message.field if f.type_name[:1] == "." and f.type_name not in defined]:
-                if source := self._file_of(field.type_name[1:]):
-                    file.dependency.extend({source} - {*file.dependency})
+            for field in [
+                candidate
+                for candidate in message.field
+                if candidate.type_name[:1] == "." and candidate.type_name not in defined_types
+            ]:
+                if defining_file := self._file_of(field.type_name[1:]):
+                    file.dependency.extend({defining_file} - {*file.dependency})
                 elif message.options.map_entry or field.HasField("oneof_index"):
                     field.type = field.TYPE_BYTES  # neither may lose its last field
                     field.ClearField("type_name")
@@ -107,11 +115,11 @@ class Schema:
             return self.pool.FindMessageTypeByName(name)
 
 
-def _messages(scope: str, messages: Iterable[DescriptorProto]) -> Iterator[tuple[str, DescriptorProto]]:
+def _walk_messages(scope: str, messages: Iterable[DescriptorProto]) -> Iterator[tuple[str, DescriptorProto]]:
     """Yield messages and their nested messages, with their full names."""
     for message in messages:
         yield f"{scope}.{message.name}", message
-        yield from _messages(f"{scope}.{message.name}", message.nested_type)
+        yield from _walk_messages(f"{scope}.{message.name}", message.nested_type)
 
 
 class _ResponseTypes:

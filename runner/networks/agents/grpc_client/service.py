@@ -55,6 +55,7 @@ class Service:
         return body
 
     def _reflect(self, **field: Any) -> list[bytes]:
+        """Return the file descriptors for a reflection request, from the cache or else from the node."""
         (key,) = field.items()
         if key not in self.files:
             if self.fetch is None:
@@ -64,10 +65,12 @@ class Service:
 
 
 def _messages(received: str) -> list[bytes]:
+    """Decode the agent's JSON list of base64-encoded messages."""
     return [b64decode(message) for message in json.loads(received)]
 
 
 def _reflect(fetch: Fetch, request: bytes) -> list[bytes]:
+    """Send a server reflection request, and return the serialized file descriptors."""
     for version in ("v1alpha", "v1"):  # their messages are identical
         method = f"grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
         message = b64encode(request).decode()
@@ -75,8 +78,10 @@ def _reflect(fetch: Fetch, request: bytes) -> list[bytes]:
         if response["status"] == 200:
             reply = ServerReflectionResponse.FromString(b"".join(_messages(response["body"])))
             return list(reply.file_descriptor_response.file_descriptor_proto)
-        if response["status"] == 404:  # other servers put this into the response
+        # NOT_FOUND: the symbol is unknown. Other servers report this inside the response.
+        if response["status"] == 404:
             return []
+        # 501 is UNIMPLEMENTED: try the next version of the reflection API.
         if response["status"] != 501:
             raise CallFailed(response)
     raise InvalidQuery("the server does not offer reflection; set 'descriptors' to a descriptor set")

@@ -57,7 +57,7 @@ class GrpcTranslator:
     """The gRPC queries of a fleet."""
 
     def __init__(self, send: Send) -> None:
-        self._send, self._schema_in = send, cache(Schema.from_file)
+        self._send, self._load_schema = send, cache(Schema.from_file)
         self._polled: dict[str, _Polled] = {}
         self._amending = threading.Lock()
 
@@ -67,46 +67,48 @@ class GrpcTranslator:
             return self._fetch(fields, within_s)
         if do == "amend":
             with self._amending:
-                changes = {key: self._amended(key, change) for key, change in fields["of"].items()}
+                changes = {key: self._apply_amendment(key, change) for key, change in fields["of"].items()}
                 return self._send(do, {"of": changes}, within_s)
         if do == "heights":
             polled = {key: self._polled[key] for key in fields["of"] if key in self._polled}
-            calls = {key: self._encoded(one, fields["of"][key]) for key, one in polled.items()}
+            calls = {key: self._request_fields(query, fields["of"][key]) for key, query in polled.items()}
             return self._send(do, {**fields, "calls": calls}, within_s)
         return self._send(do, {**fields, "fetch": self._register(fields.get("fetch") or ())}, within_s)
 
     def _register(self, entries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+        """Replace the polled gRPC queries; return the entries for the agent, with serialized requests."""
         polled: dict[str, _Polled] = {}
-        out: list[Mapping[str, Any]] = []
+        agent_entries: list[Mapping[str, Any]] = []
         for entry in entries:
             if "grpc" in entry:
-                key, schema = _key(entry), self._schema(entry)
-                one = polled[key] = _Polled(dict(entry))
+                key, schema = _query_key(entry), self._schema(entry)
+                query = polled[key] = _Polled(dict(entry))
                 if schema is not None:
                     with suppress(InvalidQuery):  # reported with the first sample
-                        one.service = Service(entry["grpc"], schema, {}, None)
+                        query.service = Service(entry["grpc"], schema, {}, None)
                 elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
-                    one.service, one.is_stale = self._polled[key].service, True
-                one.received = self._polled.get(key, one).received  # for a sample that is on its way
-                out.append({**entry, **self._encoded(one)})
+                    query.service, query.is_stale = self._polled[key].service, True
+                query.received = self._polled.get(key, query).received  # for a sample that is on its way
+                agent_entries.append({**entry, **self._request_fields(query)})
             else:
-                out.append(entry)
+                agent_entries.append(entry)
         self._polled = polled
-        return out
+        return agent_entries
 
     def _schema(self, entry: Mapping[str, Any]) -> Schema | None:
         try:
-            return self._schema_in(Path(entry["descriptors"])) if entry.get("descriptors") else None
+            return self._load_schema(Path(entry["descriptors"])) if entry.get("descriptors") else None
         except InvalidQuery as error:
             raise LinkError(str(error), "refused") from None
 
-    def _amended(self, key: str, change: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _apply_amendment(self, key: str, change: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Update a polled gRPC query, and add its newly serialized request to the change."""
         if key not in self._polled:
             return change
         self._polled[key].entry.update(change)
-        return {**change, **self._encoded(self._polled[key])}
+        return {**change, **self._request_fields(self._polled[key])}
 
-    def _encoded(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
+    def _request_fields(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
         """Return the fields that carry the request. Without a message, the agent only connects."""
         if polled.service is None or polled.entry.get("pending") or (polled.is_template and height is None):
             return {"message": None}
@@ -114,7 +116,7 @@ class GrpcTranslator:
         try:
             return polled.service.request(params if height is None else substitute_height(params, height))
         except Exception as error:
-            polled.error = _outcome(_failure(error))
+            polled.error = _failure_text(_error_response(error))
             return {"message": None}
 
     # -- samples
@@ -130,40 +132,42 @@ class GrpcTranslator:
             outcome = answers.get(key)
             if outcome == SCHEMA_PENDING:
                 answers[key] = polled.error
-                self._load_later(key, polled, "")
+                self._load_types_in_background(key, polled, "")
             elif outcome is True:
-                answers[key] = self._decode(key, polled, bodies)
+                answers[key] = self._decode_response(key, polled, bodies)
             elif outcome is not None:
                 answers[key] = redact(outcome)[:MAX_REASON_CHARS]
                 polled.is_stale |= outcome in ("refused", "reset")
         return {**sample, "answers": answers, "bodies": bodies}
 
-    def _decode(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
+    def _decode_response(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
+        """Store a query's latest response in ``bodies`` as JSON; return True, or the reason for failure."""
         service = polled.service
         if polled.is_stale or service is None:
-            self._load_later(key, polled, polled.received)
+            self._load_types_in_background(key, polled, polled.received)
         if service is None:
             return polled.error
         try:
             if polled.decoded_by is not service:
                 bodies[key], polled.decoded_by = service.body(polled.received), service
         except TypeMissing:
-            self._load_later(key, polled, polled.received)
+            self._load_types_in_background(key, polled, polled.received)
             return SCHEMA_PENDING
         except Exception as error:
-            return _outcome(_failure(error))
+            return _failure_text(_error_response(error))
         return True
 
-    def _load_later(self, key: str, polled: _Polled, received: str) -> None:
+    def _load_types_in_background(self, key: str, polled: _Polled, received: str) -> None:
+        """Start a thread that loads a query's protobuf types, unless one is running."""
         if polled.is_loading:
             return
         polled.is_loading = True
         try:
-            threading.Thread(target=self._load, args=(key, polled, received), daemon=True).start()
+            threading.Thread(target=self._load_types, args=(key, polled, received), daemon=True).start()
         except RuntimeError:  # out of threads; the next sample tries again
             polled.is_loading = False
 
-    def _load(self, key: str, polled: _Polled, received: str) -> None:
+    def _load_types(self, key: str, polled: _Polled, received: str) -> None:
         """Load the types of a query and of the ``received`` messages, and give the agent its request."""
         files = polled.service.files if polled.service and not polled.is_stale else {}
         was_stale, polled.is_stale = polled.is_stale, False
@@ -179,7 +183,7 @@ class GrpcTranslator:
         except Exception as error:
             # Only the agent's own attempts say whether the node is silent now.
             is_silent = isinstance(error, CallFailed) and not error.response["status"]
-            polled.error = SCHEMA_PENDING if is_silent else _outcome(_failure(error))
+            polled.error = SCHEMA_PENDING if is_silent else _failure_text(_error_response(error))
             polled.is_stale |= was_stale
         finally:
             polled.is_loading = False
@@ -188,26 +192,41 @@ class GrpcTranslator:
 
     def _service(self, entry: Mapping[str, Any], files: Files, time_left: Callable[[], float]) -> Service:
         def fetch(change: Mapping[str, Any]) -> Mapping[str, Any]:
+            """Create the converter for a query.
+
+            ``time_left`` gives the timeout of each request to the node.
+            """
             timeout_s = max(time_left(), MIN_TIMEOUT_S)
             gets = [{**entry, **change, "post": None, "pending": None}]
             replies = self._send("fetch", {"gets": gets, "timeout": timeout_s}, timeout_s + LINK_GRACE_S)
-            return dict(replies[_key(entry)])
+            return dict(replies[_query_key(entry)])
 
         return Service(entry["grpc"], self._schema(entry), files, fetch)
 
     def _fetch(self, fields: Mapping[str, Any], within_s: float) -> dict[str, Any]:
         """Run each gRPC call in a thread of its own, so that a silent node delays no other."""
-        calls = [entry for entry in fields["gets"] if "grpc" in entry and not entry.get("pending")]
-        others = [entry for entry in fields["gets"] if "grpc" not in entry or entry.get("pending")]
-        with ThreadPoolExecutor(len(calls) + 1, thread_name_prefix="grpc") as pool:
-            results = {_key(one): pool.submit(self._call, one, fields.get("timeout", 1.0)) for one in calls}
-            replies = self._send("fetch", {**fields, "gets": others}, within_s) if others else {}
-            return {**replies, **{key: result.result() for key, result in results.items()}}
+        grpc_queries = [entry for entry in fields["gets"] if "grpc" in entry and not entry.get("pending")]
+        other_queries = [entry for entry in fields["gets"] if "grpc" not in entry or entry.get("pending")]
+        with ThreadPoolExecutor(len(grpc_queries) + 1, thread_name_prefix="grpc") as pool:
+            futures = {
+                _query_key(query): pool.submit(self._call, query, fields.get("timeout", 1.0))
+                for query in grpc_queries
+            }
+            replies = (
+                self._send("fetch", {**fields, "gets": other_queries}, within_s) if other_queries else {}
+            )
+            return {**replies, **{key: future.result() for key, future in futures.items()}}
 
     def _call(self, entry: Mapping[str, Any], timeout_s: float) -> dict[str, Any]:
         """Make one call, with the types of an observer of the same method if they are current."""
-        same = (p for p in self._polled.values() if all(p.entry.get(k) == entry.get(k) for k in _TARGET))
-        files = next((p.service.files for p in same if p.service and not p.is_stale), {})
+        matching_queries = (
+            query
+            for query in self._polled.values()
+            if all(query.entry.get(field) == entry.get(field) for field in _TARGET)
+        )
+        files = next(
+            (query.service.files for query in matching_queries if query.service and not query.is_stale), {}
+        )
         deadline = time.monotonic() + timeout_s
         try:
             service = self._service(entry, files, lambda: deadline - time.monotonic())
@@ -219,14 +238,14 @@ class GrpcTranslator:
         except LinkError:
             raise
         except Exception as error:
-            return {"at": time.monotonic(), **_failure(error)}
+            return {"at": time.monotonic(), **_error_response(error)}
 
 
-def _key(entry: Mapping[str, Any]) -> str:
+def _query_key(entry: Mapping[str, Any]) -> str:
     return str(entry.get("key") or entry["node"])
 
 
-def _failure(error: Exception) -> dict[str, Any]:
+def _error_response(error: Exception) -> dict[str, Any]:
     """Describe an error as a response. A server's descriptors can provoke any exception in protobuf."""
     if isinstance(error, CallFailed):
         return {**error.response, "why": redact(str(error))[:MAX_REASON_CHARS]}
@@ -234,6 +253,6 @@ def _failure(error: Exception) -> dict[str, Any]:
     return {"status": 0, "why": SCHEMA_PENDING if is_transient else f"{INVALID_CALL}{error}"}
 
 
-def _outcome(response: Mapping[str, Any]) -> str:
+def _failure_text(response: Mapping[str, Any]) -> str:
     """Format a failed response as in a sample."""
     return ": ".join(filter(None, (response["status"] and f"status {response['status']}", response["why"])))

@@ -44,6 +44,7 @@ class Tunnel:
         return self._link_s + (0.0 if since is None else time.monotonic() - since)
 
     def _accept(self) -> socket.socket:
+        """Accept the first connection that comes from this process, and close the listening socket."""
         with self._sock as listener:
             while True:
                 peer, _ = listener.accept()
@@ -56,15 +57,16 @@ class Tunnel:
                 peer.close()
 
     def _run(self) -> None:
-        first = {"open": self._target}
+        """Forward the gRPC channel's bytes to the agent until either end closes."""
+        first_request_fields = {"open": self._target}
         with suppress(OSError), self._accept() as peer:
             while not self.why and (data := peer.recv(1 << 16)):
                 self._sending_since = time.monotonic()
                 try:
-                    self._forward(octets=b64encode(data).decode(), **first)
+                    self._forward(octets=b64encode(data).decode(), **first_request_fields)
                 except LinkError as error:
                     self.close(f"TLS: {error}" if "'tls." in str(error) else RELAY_LATE)
-                self._link_s, self._sending_since, first = self.link_s, None, {}
+                self._link_s, self._sending_since, first_request_fields = self.link_s, None, {}
         with suppress(LinkError):
             self._forward(close=True)
 

@@ -81,8 +81,10 @@ class NamespaceBackend(Backend):
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
         checked_objects = self._checked(rendered, resources)
-        declared = (one["metadata"] for one in self._confined(rendered) if one["kind"] == "Namespace")
-        metadata: Json = next(declared, {})
+        namespace_metadata = (
+            manifest["metadata"] for manifest in self._confined(rendered) if manifest["kind"] == "Namespace"
+        )
+        metadata: Json = next(namespace_metadata, {})
         self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
         self._watch = self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
@@ -92,7 +94,9 @@ class NamespaceBackend(Backend):
         )
         checked_objects = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
         # A readiness probe may need the set-up steps or the late nodes.
-        rollout.wait_for_nodes(ready=not self.network.setup and not any(g.waits for g in self.network.groups))
+        rollout.wait_for_nodes(
+            ready=not self.network.setup and not any(group.waits for group in self.network.groups)
+        )
         self._driver.installation = Installation(
             self._namespace, checked_objects, self._pull(checked_objects, rollout), run / "logs"
         )
@@ -123,10 +127,10 @@ class NamespaceBackend(Backend):
         self._save_pod_logs(logs)
 
     def _save_pod_logs(self, logs: Path) -> None:
-        nodes = {pod: node for node, pod in self._driver.pod_names().items()}
+        node_by_pod = {pod: node for node, pod in self._driver.pod_names().items()}
         for pod in self._namespace.pods():
             name = pod["metadata"]["name"]
-            self._namespace.save_logs(pod, logs / f"{nodes.get(name, name)}.log")
+            self._namespace.save_logs(pod, logs / f"{node_by_pod.get(name, name)}.log")
 
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
@@ -160,12 +164,14 @@ class NamespaceBackend(Backend):
         for stage in filter(None, objects.stages(checked_objects)):
             kind = stage[0]["kind"]
             is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
-            since = self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
-            listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
+            resource_version = (
+                self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
+            )
+            list_json = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
             argv = self._kubectl("create", "--filename=-", "--output=name")
-            created = self._output(argv, meanwhile, stdin=listed, log=logs / "deploy.log")
+            created = self._output(argv, meanwhile, stdin=list_json, log=logs / "deploy.log")
             if is_awaited:
-                rollout.wait_for_completion(kind, created.strip().rpartition("/")[2], since=since)
+                rollout.wait_for_completion(kind, created.strip().rpartition("/")[2], since=resource_version)
         return checked_objects
 
     @cached_property
@@ -178,6 +184,7 @@ class NamespaceBackend(Backend):
         return Namespace(cluster, self.name, self.deploy.within.seconds())
 
     def _kubectl(self, *arguments: str) -> list[str]:
+        """Build a kubectl command for the trial's context and namespace. The first argument is the verb."""
         context = self.network.place.get("context")
         return [
             "kubectl",
@@ -195,27 +202,31 @@ class NamespaceBackend(Backend):
         return self._errors.checked(" ".join(argv[:2]), result, log)
 
     def _api_resources(self, meanwhile: Meanwhile) -> ApiResources:
+        """List the cluster's resource types, and whether each is namespaced."""
         argv = self._kubectl("api-resources", "--no-headers")
         result = run_tool(argv, within_s=self.deploy.within.seconds(), meanwhile=meanwhile)
         table = result.out or result.checked("kubectl api-resources")  # one broken API group is harmless
+        # The last three columns are APIVERSION, NAMESPACED and KIND.
         rows = [line.split()[-3:] for line in table.splitlines()]
         return {(row[0], row[2]): row[1] == "true" for row in rows if len(row) == 3}
 
     def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
         """Return labelled copies of the installed objects, or of the delete hooks. Raises Missing."""
-        skipped, old = set(self.deploy.skip or ()), self.deploy.replace_namespace
+        skipped, hard_coded_namespace = set(self.deploy.skip or ()), self.deploy.replace_namespace
         is_selected = objects.is_delete_hook if delete_hooks else objects.is_installed
         checked_objects = [
             merged(
-                objects.with_namespace(one, old, self.name) if old else one,
+                objects.with_namespace(manifest, hard_coded_namespace, self.name)
+                if hard_coded_namespace
+                else manifest,
                 {"metadata": {"labels": {LABEL: self.name}}},
             )
-            for one in copy.deepcopy(list(rendered))
-            if skipped.isdisjoint((one["kind"], objects.title(one))) and is_selected(one)
+            for manifest in copy.deepcopy(list(rendered))
+            if skipped.isdisjoint((manifest["kind"], objects.title(manifest))) and is_selected(manifest)
         ]
         objects.require_confined(checked_objects, self.name)
-        for one in checked_objects:
-            objects.free_node_ports(one)
+        for manifest in checked_objects:
+            objects.free_node_ports(manifest)
         return checked_objects
 
     def _checked(
@@ -223,7 +234,9 @@ class NamespaceBackend(Backend):
     ) -> list[Json]:
         """Return the objects as they may be created in this cluster. Raises Missing."""
         checked_objects = [
-            o for o in self._confined(rendered, delete_hooks=delete_hooks) if o["kind"] != "Namespace"
+            manifest
+            for manifest in self._confined(rendered, delete_hooks=delete_hooks)
+            if manifest["kind"] != "Namespace"
         ]
         objects.require_namespaced(
             checked_objects,
@@ -252,14 +265,15 @@ class ManifestsBackend(NamespaceBackend):
 
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
         """Read the manifests, with the variables of ``deploy.env`` substituted."""
-        for written in self.deploy.manifests or ():
+        for manifest_path in self.deploy.manifests or ():
             try:
-                for source, text in self._texts(self.folder / self.expand(written), meanwhile):
+                for source, text in self._texts(self.folder / self.expand(manifest_path), meanwhile):
                     yield from objects.parse(objects.substitute(text, self.env), os.path.relpath(source))
             except OSError as error:
-                raise Missing(f"cannot read the manifests '{written}': {error.strerror}") from None
+                raise Missing(f"cannot read the manifests '{manifest_path}': {error.strerror}") from None
 
     def _texts(self, path: Path, meanwhile: Meanwhile) -> list[tuple[Path, str]]:
+        """Return (source, text) for a kustomization, for each manifest in a folder, or for a single file."""
         if kustomization.file_in(path):
             return [(path, self._output(["kubectl", "kustomize", str(path)], meanwhile))]
         files = sorted(f for f in path.iterdir() if f.suffix in SUFFIXES) if path.is_dir() else [path]
@@ -279,13 +293,15 @@ class HelmBackend(NamespaceBackend):
             self._rendered = self._chart.template(self.name, capabilities, meanwhile)
         except Missing:
             # The chart may need the result of a lookup. The agents' namespace has the Secrets to be copied.
-            agents, rendered = agent_namespace(self.network.place), []
+            agents_namespace, rendered = agent_namespace(self.network.place), []
             with suppress(NetworkError):
                 self._namespace.cluster.about()  # without a context, Helm would use the current one
-                rendered = self._chart.dry_run(agents, meanwhile)
+                rendered = self._chart.dry_run(agents_namespace, meanwhile)
             if not rendered:
                 raise
-            self._rendered = [objects.with_namespace(one, agents, self.name) for one in rendered]
+            self._rendered = [
+                objects.with_namespace(manifest, agents_namespace, self.name) for manifest in rendered
+            ]
         yield from self._rendered
 
     def undo_record(self) -> Mapping[str, Any]:
@@ -306,14 +322,14 @@ class HelmBackend(NamespaceBackend):
     def uninstall(self, logs: Path) -> None:
         """Run ``helm uninstall``, with the chart's delete hooks, and record a failure."""
         super().uninstall(logs)
-        until = time.monotonic() + helm.UNINSTALL_WITHIN_S
+        deadline = time.monotonic() + helm.UNINSTALL_WITHIN_S
 
         def give_up() -> None:
-            if time.monotonic() > until and self.is_abandoned():
+            if time.monotonic() > deadline and self.is_abandoned():
                 raise NetworkError("helm uninstall was stopped, because the run was aborted")
 
         # A post-delete hook may wait until the pods are gone.
-        orphan = not any("post-delete" in objects.hooks_of(one) for one in self._rendered)
+        orphan = not any("post-delete" in objects.hooks_of(manifest) for manifest in self._rendered)
         release, within_s = self.deploy.release, self.deploy.within.seconds()
         failure = helm.uninstall(
             self._namespace, release, within_s, self._errors, orphan=orphan, meanwhile=give_up
@@ -341,6 +357,7 @@ class HelmBackend(NamespaceBackend):
         logs: Path,
         meanwhile: Meanwhile,
     ) -> list[Json]:
+        """Install the release with Helm, and return its objects without the delete hooks."""
         with rollout.installing(logs) as tick:
             release = self._chart.install(
                 self.name,
@@ -359,6 +376,8 @@ class HelmBackend(NamespaceBackend):
             checked_objects += self._checked(rendered, resources, delete_hooks=True)
         except Missing as error:  # the deletion of the namespace does not need them
             self.report(f"the chart's delete hooks will not run: {error}")
-        for metadata in (one["metadata"] for one in checked_objects if "name" not in one["metadata"]):
+        for metadata in (
+            manifest["metadata"] for manifest in checked_objects if "name" not in manifest["metadata"]
+        ):
             metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
         return checked_objects

@@ -92,9 +92,11 @@ class Chart:
         """
         checked: Sequence[Json] = []
         options = ["--skip-crds", f"--timeout={self._within_s:.3f}s"]
-        waits = 2 + sum(len(objects.hooks_of(one)) for one in rendered)  # Helm's timeout is per hook
+        timeout_periods = 2 + sum(
+            len(objects.hooks_of(manifest)) for manifest in rendered
+        )  # Helm's timeout is per hook
 
-        def edit(text: str) -> str:
+        def post_render(text: str) -> str:
             nonlocal checked
             checked = check(self._parse(text))
             return objects.as_yaml(checked)
@@ -102,16 +104,17 @@ class Chart:
         if self._helm.major_version() >= POST_RENDERS_HOOKS:
             arguments = [*options, *self._arguments(namespace)]
             self._helm.run_with_post_renderer(
-                "install", arguments, edit, folder, meanwhile=meanwhile, log=log, waits=waits
+                "install", arguments, post_render, folder, meanwhile=meanwhile, log=log, waits=timeout_periods
             )
         else:
             checked = check(rendered)
             _write_chart(folder / "chart", checked)
             arguments = [*options, f"--namespace={namespace}", "--", self._release, str(folder / "chart")]
-            self._helm.run("install", *arguments, meanwhile=meanwhile, log=log, waits=waits)
+            self._helm.run("install", *arguments, meanwhile=meanwhile, log=log, waits=timeout_periods)
         return checked
 
     def _arguments(self, namespace: str) -> list[str]:
+        """Return the arguments that ``helm template`` and ``helm install`` share."""
         return [
             f"--namespace={namespace}",
             *([f"--version={self._version}"] if self._version else []),
@@ -121,6 +124,7 @@ class Chart:
         ]
 
     def _parse(self, text: str) -> list[Json]:
+        """Parse Helm's output, and register its Secrets for masking in error messages."""
         rendered = objects.parse(text, f"the output of chart '{self._name}'")
         self._helm.errors.hide_secrets(rendered)
         return rendered
