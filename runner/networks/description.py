@@ -239,10 +239,11 @@ class Links(Shape):
 
     @model_validator(mode="after")
     def _one_form(self) -> Links:
-        given = [key for key in SHAPE_KEYS if getattr(self, key) is not None]
+        """Require either ``use`` alone, or ``between`` with valid link conditions."""
+        shape_keys = [key for key in SHAPE_KEYS if getattr(self, key) is not None]
         if self.use is not None:
-            if self.between is not None or given:
-                key = given[0] if given else "between"
+            if self.between is not None or shape_keys:
+                key = shape_keys[0] if shape_keys else "between"
                 raise problem(
                     key,
                     "'{key}' cannot be combined with 'use', which sets its own delays: move "

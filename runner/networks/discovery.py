@@ -61,13 +61,14 @@ def discovered_node(
     after it goes down. Raises Missing if a configured zone or stake is absent, or the stake is not a positive
     number.
     """
-    marks = {"label": labels, "annotation": annotations or {}}
-    zone = _metadata_value(group, name, "zone", group.zone_from, marks)
-    stake = _metadata_value(group, name, "stake", group.stake_from, marks)
+    metadata = {"label": labels, "annotation": annotations or {}}
+    zone = _metadata_value(group, name, "zone", group.zone_from, metadata)
+    stake = _metadata_value(group, name, "stake", group.stake_from, metadata)
     if stake and (not re.fullmatch(r"\d{1,15}(?:\.\d+)?", stake) or float(stake) <= 0):
-        where = " ".join(f"{kind} '{key}'" for kind, key in group.stake_from.items())
+        stake_source = " ".join(f"{kind} '{key}'" for kind, key in group.stake_from.items())
         text = (
-            f"the {where} of {name} is '{stake[:40]}', which is not a valid stake: expected a number above 0"
+            f"the {stake_source} of {name} is '{stake[:40]}', which is not a valid stake: "
+            "expected a number above 0"
         )
         raise Missing(text, group=group.name, key="stake")
     return NodeInfo(
@@ -89,12 +90,16 @@ def natural_sort_key(node: NodeInfo) -> tuple[tuple[str, int], ...]:
 
 
 def _metadata_value(
-    group: Group, name: str, label: str, source: Mapping[str, str], marks: Mapping[str, Mapping[str, str]]
+    group: Group,
+    name: str,
+    attribute: str,
+    source: Mapping[str, str],
+    metadata: Mapping[str, Mapping[str, str]],
 ) -> str:
     """Return the label or annotation named by ``source``; empty without one. Raises Missing."""
     for kind, key in source.items():
-        if key not in marks[kind]:
-            text = f"{name} has no {kind} '{key}' to read its {label} from"
-            raise Missing(text, group=group.name, key=label)
-        return marks[kind][key]
+        if key not in metadata[kind]:
+            text = f"{name} has no {kind} '{key}' to read its {attribute} from"
+            raise Missing(text, group=group.name, key=attribute)
+        return metadata[kind][key]
     return ""

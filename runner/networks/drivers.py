@@ -44,6 +44,7 @@ _BUILTIN: Mapping[str, DriverEntry] = {
 
 
 def _plugin_entry(name: str, entry: object) -> DriverEntry:
+    """Validate a plug-in's driver entry by importing both of its classes. Raises PluginError."""
     if not isinstance(entry, DriverEntry):
         raise PluginError("it must be a runner.networks.drivers.DriverEntry")
     try:
@@ -159,6 +160,7 @@ def _class_of(name: str) -> type[Any]:
     return cls
 
 
-def _import_object(where: str) -> Any:
-    module, _, name = where.partition(":")
+def _import_object(import_path: str) -> Any:
+    """Import the object that ``module:name`` refers to."""
+    module, _, name = import_path.partition(":")
     return getattr(importlib.import_module(module), name)

@@ -107,19 +107,19 @@ class FoundDriver(abc.ABC):
         self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
         self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
 
-        def hear(event: Mapping[str, Any]) -> None:
+        def track_log_and_forward(event: Mapping[str, Any]) -> None:
             if event["event"] == "place" and "log" in event:
                 self._logs.pop(event["node"], None)
                 if event["log"]:
                     self._logs[event["node"]] = Path(event["log"])
             on_event(event)
 
-        self.link = self._fleet(hear)
+        self.link = self._fleet(track_log_and_forward)
         try:
             transports = self._ways()
-            self.nodes = tuple(replace(n, host=self._host_of(n)) for n in self.nodes)
-            self.link.place({n.name: n.host for n in self.nodes})
-            specs = [self._described(n) for n in self.nodes]
+            self.nodes = tuple(replace(node, host=self._host_of(node)) for node in self.nodes)
+            self.link.place({node.name: node.host for node in self.nodes})
+            specs = [self._described(node) for node in self.nodes]
             with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
                 futures = [
                     pool.submit(self._join, host, transport, lease_s)
@@ -132,12 +132,14 @@ class FoundDriver(abc.ABC):
         except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
         locations = self._attach(specs)
-        self.nodes = tuple(replace(n, address=_first(locations[n.name]["addresses"])) for n in self.nodes)
-        ports = {n.name: group_of(self.network, n.name).ports for n in self.nodes}
+        self.nodes = tuple(
+            replace(node, address=_first_address(locations[node.name]["addresses"])) for node in self.nodes
+        )
+        ports = {node.name: group_of(self.network, node.name).ports for node in self.nodes}
         self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
-        for n in (n for n in self.nodes if not group_of(self.network, n.name).waits):
-            location = {"event": "place", "node": n.name, **locations[n.name]}
-            hear({**location, "why": "found", "at": time.monotonic(), "host": n.host})
+        for node in (node for node in self.nodes if not group_of(self.network, node.name).waits):
+            location = {"event": "place", "node": node.name, **locations[node.name]}
+            track_log_and_forward({**location, "why": "found", "at": time.monotonic(), "host": node.host})
         fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
@@ -158,28 +160,28 @@ class FoundDriver(abc.ABC):
 
     def close(self) -> list[str]:
         """Heal and disconnect. For an unreachable agent, check its undo records instead."""
-        reached, self._reached = self._reached, {}
-        if not reached:
+        transports, self._reached = self._joined_transports, {}
+        if not transports:
             return []
-        healed_by = time.monotonic() + self._lease_s + HEALED_WITHIN_S
+        heal_deadline = time.monotonic() + self._lease_s + HEALED_WITHIN_S
         try:
-            left = list(self._say_goodbye(healed_by)["left"])
-            hosts = sorted(self.link.unhealed)
+            remaining = list(self._send_bye(heal_deadline)["left"])
+            hosts_to_check = sorted(self.link.unhealed)
         except LinkError:
-            left, hosts = [], list(reached)
+            remaining, hosts_to_check = [], list(transports)
         self.link.close()
-        for host in hosts:
-            left += leftovers(reached[host], max(HEALED_WITHIN_S, healed_by - time.monotonic()))
-        return left
+        for host in hosts_to_check:
+            remaining += leftovers(transports[host], max(HEALED_WITHIN_S, heal_deadline - time.monotonic()))
+        return remaining
 
-    def _say_goodbye(self, until: float) -> Mapping[str, Any]:
+    def _send_bye(self, deadline: float) -> Mapping[str, Any]:
         """Send ``bye``, retrying a hung or broken connection until the deadline. Raises LinkError."""
         while True:
             try:
-                answer: Mapping[str, Any] = self.link.request("bye", within_s=END_WITHIN_S)
-                return answer
+                reply: Mapping[str, Any] = self.link.request("bye", within_s=END_WITHIN_S)
+                return reply
             except LinkError as error:
-                if error.kind != "away" or time.monotonic() > until:
+                if error.kind != "away" or time.monotonic() > deadline:
                     raise
             time.sleep(AGAIN_S)
 
@@ -218,13 +220,15 @@ class FoundDriver(abc.ABC):
             description |= {
                 "replaceable": True,
                 "version": group.version,
-                "versions": {v: {} for v in group.versions},
+                "versions": {version: {} for version in group.versions},
             }
         if group.addresses:
-            description["addresses"] = [self._put(a, node.name) for a in group.addresses]
+            description["addresses"] = [self._put(address, node.name) for address in group.addresses]
         if group.run:
-            description["run"] = [self._put(word, node.name) for word in group.run]
-            description["env"] = {k: self._put(v, node.name) for k, v in group.env.items()}
+            description["run"] = [self._put(argument, node.name) for argument in group.run]
+            description["env"] = {
+                variable: self._put(value, node.name) for variable, value in group.env.items()
+            }
             description["cwd"] = str(self._base.resolve())
         for key, path in (("data", self.data_of(node.name)), ("log", self.log_of(node.name))):
             if path is not None:
@@ -232,21 +236,27 @@ class FoundDriver(abc.ABC):
         return description
 
     def _path(self, text: str, name: str) -> Path:
+        """Expand a node's variables in a path, and resolve it against the scenario's folder."""
         return (self._base / self._put(text, name)).resolve()
 
     def _put(self, text: str, name: str) -> str:
         """Expand a node's variables in ``text``. Raises UnknownVariable."""
         all_nodes = {
-            n.name: command_variables.node_variables(
-                n, run=str(self._directory), data="", ports=group_of(self.network, n.name).ports, saved={}
+            node.name: command_variables.node_variables(
+                node,
+                run=str(self._directory),
+                data="",
+                ports=group_of(self.network, node.name).ports,
+                saved={},
             )
-            for n in self.nodes
+            for node in self.nodes
         }
         return command_variables.substitute(text, all_nodes[name], all_nodes)
 
     # -- agent connections
 
     def _join(self, host: str, transport: AgentWay, lease_s: float) -> None:
+        """Connect to a host's agent through a reconnecting relay, and add the host to the fleet."""
         process = [os.getpid(), start_ticks(os.getpid())]
         greeting = {"run": self._run, "owner": self._owner, "process": process}
 
@@ -271,6 +281,10 @@ class FoundDriver(abc.ABC):
             raise self._unreached(error) from None
 
     def _unreached(self, error: LinkError | OSError) -> NetworkError:
+        """Convert a connection failure to a NetworkError.
+
+        If the agent exited, quote its last line of stderr.
+        """
         kind = error.kind if isinstance(error, LinkError) else ""
         if kind == "held":
             return Held(str(error))
@@ -280,11 +294,12 @@ class FoundDriver(abc.ABC):
         return NetworkError(f"no agent could be reached: {error}")
 
 
-def _first(addresses: Sequence[str]) -> str:
+def _first_address(addresses: Sequence[str]) -> str:
     return addresses[0] if addresses else ""
 
 
 def _user() -> str:
+    """Return the current user's name, or the UID if the user has no name."""
     try:
         return getpass.getuser()
     except (KeyError, OSError):

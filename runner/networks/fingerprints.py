@@ -42,9 +42,9 @@ def of_command(
         return
     name = words[0]
     file = os.path.join(folder, name) if "/" in name else shutil.which(name, path=path) or name
-    for one in (file, executables.script_of(words[1:], folder)):
-        if one:
-            yield NodeProgram(group, os.path.normpath(one), one, version=version)
+    for program in (file, executables.script_of(words[1:], folder)):
+        if program:
+            yield NodeProgram(group, os.path.normpath(program), program, version=version)
 
 
 def of_process(group: str, *pids: int) -> Iterator[NodeProgram]:
@@ -62,15 +62,15 @@ def of_agents(request: Callable[..., Any], groups: Mapping[str, str]) -> Iterato
 
 def of_image(group: str, name: str, digest: str) -> NodeProgram:
     """Describe a container image by the digest (``[NAME@]sha256:…``) that its engine reports."""
-    _, known, sha256 = digest.rpartition("sha256:")
-    return NodeProgram(group, name, sha256=sha256 if known else None)
+    _, separator, sha256 = digest.rpartition("sha256:")
+    return NodeProgram(group, name, sha256=sha256 if separator else None)
 
 
 def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
     """Hash the programs in a background thread, then emit the ``programs`` event."""
     unique = list(dict.fromkeys(programs))
 
-    def work() -> None:
+    def hash_and_emit() -> None:
         hashes: dict[tuple[int, int], str] = {}
         entries = {
             tuple(entry.items()): entry for entry in (_fingerprint(program, hashes) for program in unique)
@@ -78,10 +78,11 @@ def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
         on_event({"event": "programs", "at": time.monotonic(), "programs": list(entries.values())})
 
     if unique:
-        threading.Thread(target=work, name="programs", daemon=True).start()
+        threading.Thread(target=hash_and_emit, name="programs", daemon=True).start()
 
 
 def _fingerprint(program: NodeProgram, hashes: dict[tuple[int, int], str]) -> dict[str, Any]:
+    """Return a program's entry in the ``programs`` event. ``hashes`` caches digests by device and inode."""
     sha256, reason = program.sha256, ""
     if program.file:
         try:
@@ -95,5 +96,7 @@ def _fingerprint(program: NodeProgram, hashes: dict[tuple[int, int], str]) -> di
             reason = f"cannot read the executable: {error.strerror}"
     entry = {"group": program.group, "program": program.name, "sha256": sha256}
     return entry | {
-        k: v for k, v in (("version", program.version), ("why", reason), ("child", program.child)) if v
+        field: value
+        for field, value in (("version", program.version), ("why", reason), ("child", program.child))
+        if value
     }

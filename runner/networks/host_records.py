@@ -51,13 +51,14 @@ def abandoned_records(runs: Path, network_file: Path | None) -> Iterator[tuple[P
         with suppress(OSError, ValidationError):  # an incomplete record means that no fault was injected
             record = HostRecord.model_validate_json(path.read_bytes())
             same_file = network_file is not None and record.used(network_file)
-            is_wanted = same_file or Path(record.run_directory).is_relative_to(runs.resolve())
+            is_selected = same_file or Path(record.run_directory).is_relative_to(runs.resolve())
             pid, started = record.runner
             is_dead = start_ticks(pid) != started or not Path(f"/proc/{pid}/exe").exists()  # or a zombie
-            if is_wanted and is_dead and path.stat().st_uid == os.geteuid():
+            if is_selected and is_dead and path.stat().st_uid == os.geteuid():
                 yield path, record
 
 
 def _folder() -> Path:
+    """Return the folder of the records: the first state root, or else one in the user's home."""
     roots = state_directories.roots()
     return roots[0] if roots else Path(os.path.expanduser("~/.local/state/seatrial"))

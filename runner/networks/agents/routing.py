@@ -64,7 +64,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     for field in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
         host_fields[field] = [pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))]
     if "pairs" in fields:
-        # Only the receiver's host takes part in a ``measure`` request.
+        # A ``measure`` request goes only to the host of each pair's second node.
         ends = (1,) if do == "measure" else (0, 1)
         host_fields["pairs"] = [
             pair for pair in fields["pairs"] if any(host_of(pair[end]) == host for end in ends)
@@ -213,27 +213,19 @@ def _with_inner_ports(
     Both endpoints agree only on the client's port. The client's key gets the port that the server sees.
     """
     endpoints = {
-        (local, remote, *ports.split(">")): counters
-        for (local, remote, ports), counters in remote_streams.items()
+        (node, peer, *ports.split(">")): counters for (node, peer, ports), counters in remote_streams.items()
     }
     unmatched = {
-        (local, remote, local_port, remote_port)
-        for local, remote, local_port, remote_port in endpoints
-        if (remote, local, remote_port, local_port) not in endpoints
+        (node, peer, port, peer_port)
+        for node, peer, port, peer_port in endpoints
+        if (peer, node, peer_port, port) not in endpoints
     }
-    server_ports = {
-        (remote, local, remote_port): local_port for local, remote, local_port, remote_port in unmatched
-    }
+    server_ports = {(peer, node, peer_port): port for node, peer, port, peer_port in unmatched}
     rekeyed = {}
-    for (local, remote, local_port, remote_port), counters in endpoints.items():
-        is_client = (local, remote, local_port, remote_port) in unmatched and int(
-            local_port
-        ) not in listening.get(local, ())
-        rekeyed[
-            local,
-            remote,
-            f"{local_port}>{server_ports.get((local, remote, local_port), remote_port) if is_client else remote_port}",
-        ] = counters
+    for (node, peer, port, peer_port), counters in endpoints.items():
+        is_client = (node, peer, port, peer_port) in unmatched and int(port) not in listening.get(node, ())
+        target_port = server_ports.get((node, peer, port), peer_port) if is_client else peer_port
+        rekeyed[node, peer, f"{port}>{target_port}"] = counters
     return rekeyed
 
 

@@ -45,7 +45,9 @@ class ContainerLedger:
         """
         with self._lock:
             self._failing.add(container)
-            self._add("container", text, **asdict(container), failed=True, code=code, may_retry=may_retry)
+            self._queue_event(
+                "container", text, **asdict(container), failed=True, code=code, may_retry=may_retry
+            )
 
     def unfinished(
         self, container: Container, text: str = "its result is unknown", *, is_cut_short: bool = False
@@ -56,19 +58,19 @@ class ContainerLedger:
         """
         fields = {"failed": True, "code": None, "unfinished": True, "may_retry": is_cut_short}
         with self._lock:
-            self._add("container", text, **asdict(container), **fields)
+            self._queue_event("container", text, **asdict(container), **fields)
 
     def succeeded(self, container: Container) -> None:
         """Record that a task has completed, which matters only after a failed attempt."""
         with self._lock:
             if container in self._failing:
                 self._failing.remove(container)
-                self._add("container", "", **asdict(container), failed=False, code=0)
+                self._queue_event("container", "", **asdict(container), failed=False, code=0)
 
     def gap(self, text: str) -> None:
         """Record why a failure may have been missed."""
         with self._lock:
-            self._add("container_gap", text)
+            self._queue_event("container_gap", text)
 
     def drain(self) -> list[dict[str, Any]]:
         """Remove and return the events so far. Their ``at`` is on the monotonic clock."""
@@ -76,6 +78,7 @@ class ContainerLedger:
             events, self._events = self._events, []
         return events
 
-    def _add(self, event: str, text: str, **fields: Any) -> None:
+    def _queue_event(self, event: str, text: str, **fields: Any) -> None:
+        """Queue an event, with its text masked, redacted and shortened. The caller holds the lock."""
         text = redact(" ".join(self._mask(text).split()))[:MAX_TEXT]
         self._events.append({"event": event, "at": time.monotonic(), **fields, "text": text})

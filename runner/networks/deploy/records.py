@@ -83,6 +83,7 @@ def heal_all(within: Path | None = None) -> Iterator[tuple[str, HealResult]]:
 
 
 def _belongs_to(path: Path, within: Path) -> bool:
+    """Return whether a record is from a run below the folder ``within``; False if it is unreadable."""
     try:
         return Path(read_json(path)["holder"]["folder"]).is_relative_to(within)
     except (OSError, ValueError, KeyError, TypeError):
@@ -90,6 +91,7 @@ def _belongs_to(path: Path, within: Path) -> bool:
 
 
 def _heal(path: Path, file: IO[str]) -> HealResult:
+    """Remove a record's deployment, unless its runner is alive and still holds the record's lock."""
     status = os.fstat(file.fileno())
     if status.st_uid != os.geteuid() or status.st_mode & 0o022:  # a record may hold a command
         raise ValueError("another user can write to it")
@@ -102,6 +104,7 @@ def _heal(path: Path, file: IO[str]) -> HealResult:
 
 
 def _remove(path: Path, content: Mapping[str, Any]) -> HealResult:
+    """Remove a deployment and then its record. After a failure, the record stays for another attempt."""
     description = f"deployment {path.stem} of run {content['holder']['run']}"
     try:
         backend_class(content["kind"]).remove(path.stem, content["undo"])

@@ -36,6 +36,7 @@ class DeployedSetup(SetupRunner):
         self._backend, self._nodes = backend, nodes
 
     def _variables(self) -> Values:
+        """Return each node's command variables."""
         return {
             node.name: node_variables(
                 node,
@@ -48,14 +49,15 @@ class DeployedSetup(SetupRunner):
         }
 
     def _attempt(
-        self, name: str | None, words: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
+        self, name: str | None, argv: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
+        """Run a set-up command once: for a node through the back end, or here if ``name`` is None."""
         if name is None:
             code, stdout, err = run_tool(
-                words, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile
+                argv, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile
             )
         else:
-            code, stdout, err = self._backend.execute(name, words, within_s, meanwhile)
+            code, stdout, err = self._backend.execute(name, argv, within_s, meanwhile)
         with log.open("a", encoding="utf-8") as file:
             file.write(err or (stdout if code else ""))
         return {"code": code, "out": stdout}

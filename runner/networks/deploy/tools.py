@@ -57,42 +57,46 @@ def run_tool(
     Raises NetworkError if it cannot start or times out. Daemons that it leaves behind keep running.
     """
     with ExitStack() as stack:
-        given, stdout, err = (stack.enter_context(tempfile.TemporaryFile()) for _ in range(3))
-        os.pwrite(given.fileno(), stdin.encode(), 0)
+        stdin_file, stdout_file, stderr_file = (
+            stack.enter_context(tempfile.TemporaryFile()) for _ in range(3)
+        )
+        os.pwrite(stdin_file.fileno(), stdin.encode(), 0)
         watchdog = stack.enter_context(subprocess.Popen(_WATCHDOG, stdin=subprocess.PIPE, process_group=0))
         try:
             process = subprocess.Popen(
                 argv, cwd=folder, env={**os.environ, **(env or {})},
-                stdin=given, stdout=stdout, stderr=err, process_group=watchdog.pid,
+                stdin=stdin_file, stdout=stdout_file, stderr=stderr_file, process_group=watchdog.pid,
             )  # fmt: skip
         except OSError as error:
             raise NetworkError(f"cannot run '{argv[0]}': {error.strerror}") from None
         try:
             code = _wait(process, watchdog.pid, within_s, meanwhile)
         finally:
-            printed, errors = _text(stdout), _text(err)
+            output, errors = _text(stdout_file), _text(stderr_file)
             if log is not None:
                 with suppress(OSError), log.open("a", encoding="utf-8") as file:
-                    file.write(printed + errors)
+                    file.write(output + errors)
         if code is None:
-            last = last_line(errors) or last_line(printed) or "no output"
-            raise NetworkError(f"'{os.path.basename(argv[0])}' timed out after {within_s:g}s: {last}")
+            last_output = last_line(errors) or last_line(output) or "no output"
+            raise NetworkError(f"'{os.path.basename(argv[0])}' timed out after {within_s:g}s: {last_output}")
         watchdog.communicate(b"\n")
-    return ToolResult(code, printed, errors)
+    return ToolResult(code, output, errors)
 
 
-def _wait(process: subprocess.Popen[bytes], group: int, within_s: float, meanwhile: Meanwhile) -> int | None:
+def _wait(
+    process: subprocess.Popen[bytes], process_group: int, within_s: float, meanwhile: Meanwhile
+) -> int | None:
     """Return the exit code, or None after a timeout. The process has ended in any case."""
-    until = time.monotonic() + within_s
+    deadline = time.monotonic() + within_s
     try:
-        while time.monotonic() < until:
+        while time.monotonic() < deadline:
             with suppress(subprocess.TimeoutExpired):
                 return process.wait(POLL_S)
             meanwhile()
         return None
     finally:
         if process.poll() is None:
-            os.killpg(group, signal.SIGTERM)
+            os.killpg(process_group, signal.SIGTERM)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(GRACE_S)
             process.kill()

@@ -37,6 +37,7 @@ def wait_for_turn(resources: Sequence[str], out: Path, report: Report, meanwhile
 
 
 def _acquire(lock: socket.socket, name: str) -> bool:
+    """Take a lock by binding its abstract socket; return False if that name is in use."""
     try:
         lock.bind(f"\0seatrial-turn-{hashlib.sha256(name.encode(errors='replace')).hexdigest()}")
     except OSError as error:

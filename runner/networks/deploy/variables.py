@@ -27,8 +27,10 @@ def expand(value: Any, name: str, *, dollar: str = "$$") -> Any:
 def with_name(network: Network, name: str) -> Network:
     """Expand ``$deployment`` in the driver settings, groups and set-up steps. Other variables remain."""
     groups = tuple(
-        replace(g, **{key: expand(getattr(g, key), name) for key in ("find", "run", "env", "data", "log")})
-        for g in network.groups
+        replace(
+            group, **{key: expand(getattr(group, key), name) for key in ("find", "run", "env", "data", "log")}
+        )
+        for group in network.groups
     )
     setup = tuple(step.model_copy(update={"run": expand(step.run, name)}) for step in network.setup)
     return replace(network, groups=groups, setup=setup, place=expand(network.place, name))
@@ -38,6 +40,10 @@ def is_isolated(network: Network) -> bool:
     """Return whether each trial deploys nodes that no other trial can select."""
     if network.deploy is None:
         return False
-    named = with_name(network, "")
-    selectors_differ = all(a.find != b.find for a, b in zip(named.groups, network.groups, strict=True))
-    return bool(network.deploy.backend.generated) or named.place != network.place or selectors_differ
+    # A setting or selector that changes on expansion refers to ``$deployment``.
+    expanded = with_name(network, "")
+    selectors_differ = all(
+        expanded_group.find != group.find
+        for expanded_group, group in zip(expanded.groups, network.groups, strict=True)
+    )
+    return bool(network.deploy.backend.generated) or expanded.place != network.place or selectors_differ

@@ -30,9 +30,9 @@ class AgentContainer:
         self._engine, self._run = engine, run
         self._state = f"{deployment.STATE}/{key}"
         self._name = f"seatrial-{run}"
-        host = [*deployment.DOCKER_PRIVILEGES, *(f"--volume={path}:{path}" for path in _MOUNTS)]
-        main = deployment.guard(self._state, patience_s=IDLE_TIMEOUT_S)
-        words = [
+        host_access = [*deployment.DOCKER_PRIVILEGES, *(f"--volume={path}:{path}" for path in _MOUNTS)]
+        guard_command = deployment.guard(self._state, patience_s=IDLE_TIMEOUT_S)
+        run_options = [
             "--detach",
             "--rm",
             "--name",
@@ -40,10 +40,10 @@ class AgentContainer:
             "--label",
             f"{LABEL}={run}",
             "--entrypoint",
-            main[0],
+            guard_command[0],
         ]
         try:
-            engine.ask("run", *words, *host, image, *main[1:], within_s=PULL_WITHIN_S)
+            engine.ask("run", *run_options, *host_access, image, *guard_command[1:], within_s=PULL_WITHIN_S)
             self._upload_agent()
         except NetworkError as error:
             self.remove()
@@ -71,6 +71,7 @@ class AgentContainer:
         return self._engine.command("exec", "--interactive", self._name, *argv)
 
     def _upload_agent(self) -> None:
+        """Send the agent's code archive into the container and unpack it there. Raises NetworkError."""
         try:
             result = subprocess.run(
                 self._exec_command(deployment.unpack()),

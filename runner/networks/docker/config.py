@@ -50,8 +50,8 @@ class Containers(DiscoveredGroup):
             yield GroupProblem(
                 "'enclave' selects existing containers: remove it, or remove 'deploy'", ("find",)
             )
-        for key, mark in (("zone", self.zone), ("stake", self.stake)):
-            if mark is not None and mark.label is None and mark.annotation is not None:
+        for key, source in (("zone", self.zone), ("stake", self.stake)):
+            if source is not None and source.label is None and source.annotation is not None:
                 yield GroupProblem("containers have no annotations: use 'label'", (key, "annotation"))
 
 

@@ -41,24 +41,32 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
 
 
 def match_groups(everyone: Sequence[Container], network: Network, project: str | None) -> Groups:
-    """Assign containers to the network's groups. Raises Held and Missing as ``discover`` does."""
+    """Assign the containers in ``everyone`` to the network's groups. Raises Held and Missing."""
     prefix, enclave = project or network.place.get("deployment"), network.place.get("enclave")
 
-    def named(container: Container) -> str:
+    def node_name_of(container: Container) -> str:
         return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
 
     def selects(group: Group, container: Container) -> bool:
         # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
-        written = replace(container, name=node_name(container.name, project)) if network.deploy else container
-        written = replace(container, name=named(container)) if enclave else written
-        return matches(container, group.find) or matches(written, group.find)
+        as_written = (
+            replace(container, name=node_name(container.name, project)) if network.deploy else container
+        )
+        as_written = replace(container, name=node_name_of(container)) if enclave else as_written
+        return matches(container, group.find) or matches(as_written, group.find)
 
     by_group: dict[str, dict[str, Container]] = {}
     for group in network.groups:
-        by_group[group.name] = {named(c): c for c in everyone if selects(group, c)}
+        by_group[group.name] = {
+            node_name_of(candidate): candidate for candidate in everyone if selects(group, candidate)
+        }
         if not by_group[group.name]:
             scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
-            candidates = [replace(c, name=named(c)) for c in everyone] if enclave else everyone
+            candidates = (
+                [replace(candidate, name=node_name_of(candidate)) for candidate in everyone]
+                if enclave
+                else everyone
+            )
             raise Missing(_no_match_message(group, scope, candidates), group=group.name)
         for problem in () if group.waits else _not_running(by_group[group.name]):
             _raise_if_kept_down(by_group[group.name].values())
@@ -73,15 +81,18 @@ def node_infos(network: Network, groups: Groups) -> dict[str, tuple[NodeInfo, ..
     by_group = {}
     for group in network.groups:
         containers = groups[group.name].items()
-        nodes = [discovered_node(group, n, labels=c.labels, comes_back=not c.passing) for n, c in containers]
+        nodes = [
+            discovered_node(group, name, labels=container.labels, comes_back=not container.passing)
+            for name, container in containers
+        ]
         by_group[group.name] = tuple(sorted(nodes, key=natural_sort_key))
     return by_group
 
 
 def node_name(container: str, project: str | None) -> str:
     """Return a container's name without the Compose project prefix."""
-    for joint in "-_":
-        if project and container.startswith(project + joint):
+    for separator in "-_":
+        if project and container.startswith(project + separator):
             return container[len(project) + 1 :]
     return container
 
@@ -106,7 +117,10 @@ def _no_match_message(group: Group, scope: str | None, containers: Sequence[Cont
     selectors = [f"{method} '{text}'" for method, text in group.find.items() if method != "labels"]
     in_scope = f" in {scope}" if scope else ""
     available = sorted(
-        {c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in containers}
+        {
+            container.labels.get(SERVICE, container.name) if "service" in group.find else container.name
+            for container in containers
+        }
     )
     listing = ", ".join(available[:8]) + (" …" if len(available) > 8 else "")
     return (
@@ -116,9 +130,10 @@ def _no_match_message(group: Group, scope: str | None, containers: Sequence[Cont
 
 
 def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
-    stopped = [c for c in nodes.values() if c.state != "running"]
+    """Yield one error message, with a remedy, if any of these containers is not running."""
+    stopped = [container for container in nodes.values() if container.state != "running"]
     if stopped:
-        listing = ", ".join(f"{c.name} is {_state(c)}" for c in stopped[:5]) + (
+        listing = ", ".join(f"{container.name} is {_state(container)}" for container in stopped[:5]) + (
             " …" if len(stopped) > 5 else ""
         )
         remedy = _REMEDIES.get(stopped[0].state, "docker inspect {}").format(stopped[0].name)
@@ -141,18 +156,18 @@ def _state(container: Container) -> str:
 
 def _duplicate_matches(groups: Groups) -> Iterator[tuple[str, str]]:
     """Yield (group, error) for each container that matches two groups."""
-    before: dict[str, str] = {}
+    group_by_id: dict[str, str] = {}
     for group, nodes in groups.items():
         for container in nodes.values():
-            if container.id in before:
+            if container.id in group_by_id:
                 yield (
                     group,
                     (
-                        f"{container.name} also matches the group '{before[container.id]}': a container "
+                        f"{container.name} also matches the group '{group_by_id[container.id]}': a container "
                         "can be in only one group"
                     ),
                 )
-            before[container.id] = group
+            group_by_id[container.id] = group
 
 
 def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple[str, str]]:
@@ -160,7 +175,7 @@ def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple
 
     Such a container must declare its ports and must not share the namespace of another node.
     """
-    owners = {c.id: c.name for nodes in groups.values() for c in nodes.values() if not c.shares}
+    owners = {node.id: node.name for nodes in groups.values() for node in nodes.values() if not node.shares}
     for group in network.groups:
         for container in groups[group.name].values():
             owner = container.shares.removeprefix("container:")

@@ -33,18 +33,18 @@ class DockerDriver(FoundDriver):
 
     def __init__(self, network: Network, *, folder: str) -> None:
         super().__init__(network, folder=folder)
-        self._engine = _engine_of(network)
+        self._engine = _engine_for(network)
         self._containers: dict[str, Container] = {}
         self._node_of: dict[str, str] = {}
-        self._client: list[str] = []
+        self._agent_docker_command: list[str] = []
         """The ``docker`` command prefix that the agent uses on the engine's host."""
         self._follower: ContainerWatcher | None = None
-        self._helper: AgentContainer | None = None
+        self._agent_container: AgentContainer | None = None
 
     @staticmethod
     def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Discover the containers of each node group; see ``drivers.survey``."""
-        return discovery.node_infos(network, discovery.discover(_engine_of(network), network))
+        return discovery.node_infos(network, discovery.discover(_engine_for(network), network))
 
     @staticmethod
     def foretell(network: Network) -> Iterator[str]:
@@ -68,24 +68,27 @@ class DockerDriver(FoundDriver):
         audit = ExitAudit(on_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
         if "deployment" in self.network.place:
-            audit.report_deployment_exits(name for name, one in self._containers.items() if one.restarts)
+            audit.report_deployment_exits(
+                name for name, container in self._containers.items() if container.restarts
+            )
         self._node_of = {container.name: name for name, container in self._containers.items()}
-        known = {container.name: container.id for container in self._containers.values()}
+        ids_by_name = {container.name: container.id for container in self._containers.values()}
         exits = ExitEvents(
-            self._containers.values(), lambda name, ended: audit.check(self._node_of[name], ended)
+            self._containers.values(),
+            lambda name, container_exit: audit.check(self._node_of[name], container_exit),
         )
-        self._follower = ContainerWatcher(self._engine, known, self._changed, exits)
+        self._follower = ContainerWatcher(self._engine, ids_by_name, self._changed, exits)
 
     def close(self) -> list[str]:
         """Heal, disconnect, and remove the agent's container if there is one."""
         if self._follower is not None:
             self._follower.end()
             self._follower = None
-        left = super().close()
-        if self._helper is not None:
-            self._helper.remove()
-            self._helper = None
-        return left
+        leftovers = super().close()
+        if self._agent_container is not None:
+            self._agent_container.remove()
+            self._agent_container = None
+        return leftovers
 
     def log_of(self, name: str) -> Path | None:
         """Return the configured log file, or else the engine's log file for the container."""
@@ -97,7 +100,14 @@ class DockerDriver(FoundDriver):
         log = self._complaints.with_name(f"{name}.log")
         path = container.log
         if container.state == "created":  # the engine reports the path only after the first start
-            path = next((c.log.replace(c.id, container.id) for c in self._containers.values() if c.log), "")
+            path = next(
+                (
+                    other.log.replace(other.id, container.id)
+                    for other in self._containers.values()
+                    if other.log
+                ),
+                "",
+            )
         if path:
             log.unlink(missing_ok=True)
             log.symlink_to(path)
@@ -105,17 +115,24 @@ class DockerDriver(FoundDriver):
     # -- FoundDriver hooks
 
     def _ways(self) -> Mapping[str, AgentWay]:
+        """Discover the containers again, and return the transport to their host's agent.
+
+        The agent runs on this machine, or in a container if ``agent.image`` is set. Raises Missing if the
+        containers differ from the planned nodes.
+        """
         groups = discovery.discover(self._engine, self.network)
         containers = {name: container for nodes in groups.values() for name, container in nodes.items()}
-        if changed := sorted(containers.keys() ^ {n.name for n in self.nodes}):
+        if changed := sorted(containers.keys() ^ {node.name for node in self.nodes}):
             listing = ", ".join(f"{name} is {'new' if name in containers else 'gone'}" for name in changed)
             raise Missing(f"the containers have changed since the run was planned: {listing}")
         self._containers = containers
         selectors = [("docker", container.name) for container in containers.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
-        if image is None and all(_is_local(c) for c in containers.values() if c.state != "created"):
-            self._client = DockerEngine(endpoint).command()
+        if image is None and all(
+            _is_local(container) for container in containers.values() if container.state != "created"
+        ):
+            self._agent_docker_command = DockerEngine(endpoint).command()
             for name, container in containers.items():
                 self._link_log(name, container)
             return {
@@ -123,13 +140,14 @@ class DockerDriver(FoundDriver):
             }
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
-        self._client = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
-        self._helper = AgentContainer(
+        self._agent_docker_command = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
+        self._agent_container = AgentContainer(
             self._engine, image, run=self._run, key=state_directories.key_for(selectors)
         )
-        return {HOST: self._helper.transport(self._complaints)}
+        return {HOST: self._agent_container.transport(self._complaints)}
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        """Yield the fingerprint of each node's image."""
         for node in self.nodes:
             container = self._containers[node.name]
             yield fingerprints.of_image(node.group, container.image, container.image_id)
@@ -143,7 +161,7 @@ class DockerDriver(FoundDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Add the commands that stop, restart and inspect the container."""
         name = self._containers[node.name].name
-        commands = lifecycle_commands(self._client, name)
+        commands = lifecycle_commands(self._agent_docker_command, name)
         return {**super()._described(node), "find": dict(self._find(node)), **commands}
 
     # -- container replacement
@@ -176,7 +194,7 @@ class DockerDriver(FoundDriver):
         """
         old = self._containers[name]
         self._containers[name] = new = replace(old, id=by, log=old.log.replace(old.id, by))
-        if self._helper is None:
+        if self._agent_container is None:
             self._link_log(name, new)
 
 
@@ -187,6 +205,7 @@ _OUT_OF_REACH = (
 
 
 def _check_engine(engine: str) -> Capability:
+    """Check that the Docker engine at this endpoint (empty: the default) responds."""
     name, remedy = "docker", "install and start Docker; only 'driver: docker' needs it"
     try:
         version = DockerEngine(engine).ask("version", "--format", "{{.Server.Version}}").strip()
@@ -195,7 +214,7 @@ def _check_engine(engine: str) -> Capability:
     return Capability(name, True, False, f"Docker engine {version} responds", "")
 
 
-def _engine_of(network: Network) -> DockerEngine:
+def _engine_for(network: Network) -> DockerEngine:
     return DockerEngine(str(network.place.get("engine", "")))
 
 

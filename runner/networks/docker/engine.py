@@ -70,15 +70,15 @@ class DockerEngine:
     def __init__(self, host: str = "") -> None:
         self.host = host
 
-    def command(self, *words: str) -> list[str]:
+    def command(self, *arguments: str) -> list[str]:
         """Build a ``docker`` command line for this engine."""
-        return ["docker", *(["-H", self.host] if self.host else []), *words]
+        return ["docker", *(["-H", self.host] if self.host else []), *arguments]
 
-    def ask(self, *words: str, within_s: float = COMMAND_TIMEOUT_S) -> str:
+    def ask(self, *arguments: str, within_s: float = COMMAND_TIMEOUT_S) -> str:
         """Run a ``docker`` command and return its stdout. Raises NetworkError."""
         try:
-            done = subprocess.run(
-                self.command(*words),
+            result = subprocess.run(
+                self.command(*arguments),
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
@@ -95,13 +95,13 @@ class DockerEngine:
             raise NetworkError(f"the program 'docker' cannot be run: {error.strerror}") from None
         except subprocess.TimeoutExpired:
             raise NetworkError(f"{self._description()} did not respond within {within_s:g} s") from None
-        if done.returncode:
-            raise self._error_from(done.stderr.strip())
-        return done.stdout
+        if result.returncode:
+            raise self._error_from(result.stderr.strip())
+        return result.stdout
 
     def containers(self, labels: Iterable[str] = ()) -> list[Container]:
         """List containers with these ``KEY=VALUE`` labels, running or not. Raises NetworkError."""
-        filters = [word for label in labels for word in ("--filter", f"label={label}")]
+        filters = [option for label in labels for option in ("--filter", f"label={label}")]
         ids = self.ask("ps", "--all", "--quiet", "--no-trunc", *filters).split()
         return self.inspect(ids)
 
@@ -109,7 +109,10 @@ class DockerEngine:
         """Inspect these containers, skipping any that no longer exist. Raises NetworkError."""
         try:
             return (
-                [_read(one) for one in json.loads(self.ask("inspect", "--type", "container", *ids))]
+                [
+                    _parse_container(inspected)
+                    for inspected in json.loads(self.ask("inspect", "--type", "container", *ids))
+                ]
                 if ids
                 else []
             )
@@ -117,7 +120,7 @@ class DockerEngine:
             if "no such" not in str(error).lower():
                 raise
             existing_ids = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
-            return self.inspect([one for one in ids if one in existing_ids])
+            return self.inspect([container_id for container_id in ids if container_id in existing_ids])
 
     def endpoint(self) -> str:
         """Return the endpoint, such as ``unix:///run/docker.sock``. Raises NetworkError."""
@@ -127,14 +130,17 @@ class DockerEngine:
         """Map every container's name to its ID with a single request. Raises NetworkError."""
         lines = self.ask("ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}").splitlines()
         ids_by_name: dict[str, str] = {}
-        for one, names in (line.split(" ", 1) for line in lines):
-            ids_by_name |= {name: one for name in names.split(",") if "/" not in name}  # skip --link aliases
+        for container_id, names in (line.split(" ", 1) for line in lines):
+            ids_by_name |= {
+                name: container_id for name in names.split(",") if "/" not in name
+            }  # skip --link aliases
         return ids_by_name
 
     def _description(self) -> str:
         return f"the Docker engine {self.host}" if self.host else "the Docker engine"
 
     def _error_from(self, stderr: str) -> NetworkError:
+        """Convert the stderr of a failed ``docker`` command to an error, with a remedy if one is known."""
         first_line = (stderr.splitlines() or ["no error output"])[0].rstrip(".")
         for prefix in ("Error response from daemon: ", "error during connect: "):
             first_line = first_line.removeprefix(prefix)
@@ -147,30 +153,31 @@ class DockerEngine:
         return NetworkError(f"docker: {first_line}")
 
 
-def _read(raw: Mapping[str, Any]) -> Container:
-    state, mode = raw["State"], str(raw["HostConfig"].get("NetworkMode", ""))
+def _parse_container(inspected: Mapping[str, Any]) -> Container:
+    """Build a Container from one object in the output of ``docker inspect``."""
+    state, network_mode = inspected["State"], str(inspected["HostConfig"].get("NetworkMode", ""))
     started = state.get("StartedAt")
     health = (state.get("Health") or {}) if state["Status"] == "running" else {}
     return Container(
-        id=raw["Id"],
-        name=raw["Name"].lstrip("/"),
-        labels=raw["Config"].get("Labels") or {},
+        id=inspected["Id"],
+        name=inspected["Name"].lstrip("/"),
+        labels=inspected["Config"].get("Labels") or {},
         state=state["Status"],
         pid=state.get("Pid", 0),
         code=state.get("ExitCode", 0),
-        shares=mode if mode == "host" or mode.startswith("container:") else "",
-        log=raw.get("LogPath", ""),
-        image=raw["Config"].get("Image", ""),
-        image_id=raw.get("Image", ""),
+        shares=network_mode if network_mode == "host" or network_mode.startswith("container:") else "",
+        log=inspected.get("LogPath", ""),
+        image=inspected["Config"].get("Image", ""),
+        image_id=inspected.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
-        restarts=raw.get("RestartCount", 0),
+        restarts=inspected.get("RestartCount", 0),
         is_unhealthy=health.get("Status") == "unhealthy",
         is_health_pending=health.get("Status") == "starting"
         or (health.get("Status") == "healthy" and bool(health.get("FailingStreak"))),
-        passing=bool(raw["HostConfig"].get("AutoRemove")),
+        passing=bool(inspected["HostConfig"].get("AutoRemove")),
         mounts=tuple(
-            Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])
-            for m in raw.get("Mounts") or ()
-            if m.get("Source")
+            Mount(mount["Source"], mount["Destination"], mount.get("Name", ""), mount["RW"])
+            for mount in inspected.get("Mounts") or ()
+            if mount.get("Source")
         ),
     )

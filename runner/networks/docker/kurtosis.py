@@ -27,13 +27,21 @@ def services(engine: DockerEngine, enclave: str) -> list[Container]:
     Raises Missing if the enclave has none, and NetworkError.
     """
     all_containers = [
-        c for c in engine.containers([ENCLAVE]) if c.labels.get(_KIND, "user-service") == "user-service"
+        container
+        for container in engine.containers([ENCLAVE])
+        if container.labels.get(_KIND, "user-service") == "user-service"
     ]
-    containers = [replace(c, labels=_labels(c)) for c in all_containers if c.labels[ENCLAVE] == enclave]
+    containers = [
+        replace(container, labels=_labels(container))
+        for container in all_containers
+        if container.labels[ENCLAVE] == enclave
+    ]
     if not containers:
-        others = ", ".join(sorted({c.labels[ENCLAVE] for c in all_containers}))
+        other_enclaves = ", ".join(sorted({container.labels[ENCLAVE] for container in all_containers}))
         remedy = (
-            f"available: {others}" if others else "check 'kurtosis enclave ls', and the network's 'engine'"
+            f"available: {other_enclaves}"
+            if other_enclaves
+            else "check 'kurtosis enclave ls', and the network's 'engine'"
         )
         raise Missing(
             f"the Docker engine has no service of the Kurtosis enclave '{enclave}'; {remedy}", key="enclave"
@@ -48,12 +56,12 @@ def service_name(container: str) -> str:
 
 def _port_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return a label for each TCP port of a service. Port names get underscores for hyphens."""
-    entries = (_TCP_PORT.fullmatch(entry) for entry in labels.get(_PORTS, "").split(","))
-    return {PORT_LABEL + one[1].replace("-", "_"): one[2] for one in entries if one}
+    matches = (_TCP_PORT.fullmatch(entry) for entry in labels.get(_PORTS, "").split(","))
+    return {PORT_LABEL + match[1].replace("-", "_"): match[2] for match in matches if match}
 
 
 def _labels(container: Container) -> dict[str, str]:
-    """Return a service's labels, with the package's own also under the keys that the package gave them."""
+    """Return a service's labels, plus its port labels and its custom labels without Kurtosis's prefix."""
     labels = {key: value for key, value in container.labels.items() if not key.startswith(_INTERNAL)}
     # ethereum-package numbers validator clients and signers among themselves, so after a participant without
     # one the label names the wrong participant. The service name has the right number.

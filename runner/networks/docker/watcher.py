@@ -27,7 +27,7 @@ class ExitEvents:
 
     def __init__(self, containers: Iterable[Container], exited: OnExit) -> None:
         self._exited = exited
-        self._latest_ns = {one.name: one.started_ns for one in containers}
+        self._latest_ns = {container.name: container.started_ns for container in containers}
         """By container name, on the engine's clock. Earlier events are replays."""
         self._signalled: set[str] = set()
 
@@ -64,57 +64,60 @@ class ContainerWatcher:
         exits: ExitEvents,
     ) -> None:
         self._engine, self._changed, self._exits = engine, changed, exits
-        self._known: dict[str, str | None] = dict(containers)
-        self._done, self._end = os.pipe()
+        self._known_ids: dict[str, str | None] = dict(containers)
+        self._stop_read_fd, self._stop_write_fd = os.pipe()
         self._thread = threading.Thread(target=self._run, name="containers", daemon=True)
         self._thread.start()
 
     def end(self) -> None:
         """Stop watching and join the thread."""
-        os.close(self._end)
+        os.close(self._stop_write_fd)
         self._thread.join()
-        os.close(self._done)
+        os.close(self._stop_read_fd)
 
     def _run(self) -> None:
-        filters = [word for event in EVENTS for word in ("--filter", f"event={event}")]
+        """Follow ``docker events``, and restart that client whenever it exits, until ``end`` is called."""
+        filters = [option for event in EVENTS for option in ("--filter", f"event={event}")]
         options = ["--since", REPLAY_SINCE, "--format", "{{json .}}", "--filter", "type=container"]
         argv = self._engine.command("events", *options, *filters)
-        going = True
-        while going:
+        keep_watching = True
+        while keep_watching:
             with subprocess.Popen(
                 argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
             ) as client:
                 assert client.stdout
-                going = self._listen(client.stdout.fileno())
+                keep_watching = self._listen(client.stdout.fileno())
                 client.kill()
 
-    def _listen(self, events: int) -> bool:
+    def _listen(self, events_fd: int) -> bool:
         """Check for changes after each burst of events until EOF; return False after ``end``."""
-        behind, partial_line = True, b""
+        needs_check, partial_line = True, b""
         while True:
-            ready, _, _ = select.select([self._done, events], [], [], RETRY_INTERVAL_S if behind else None)
-            if self._done in ready:
+            ready, _, _ = select.select(
+                [self._stop_read_fd, events_fd], [], [], RETRY_INTERVAL_S if needs_check else None
+            )
+            if self._stop_read_fd in ready:
                 return False
-            if events in ready:
-                if not (output := os.read(events, 1 << 16)):
-                    return not select.select([self._done], [], [], RETRY_INTERVAL_S)[0]
+            if events_fd in ready:
+                if not (output := os.read(events_fd, 1 << 16)):
+                    return not select.select([self._stop_read_fd], [], [], RETRY_INTERVAL_S)[0]
                 *lines, partial_line = (partial_line + output).split(b"\n")
                 for line in lines:
                     self._exits.read(line)
-            behind = not self._report_changes()
+            needs_check = not self._report_changes()
 
     def _report_changes(self) -> bool:
         """Report changed containers and return whether that succeeded."""
         try:
             existing_ids = self._engine.ids()
-            fresh = {
+            changed_ids = {
                 name: existing_ids.get(name)
-                for name, one in self._known.items()
-                if existing_ids.get(name) != one
+                for name, known_id in self._known_ids.items()
+                if existing_ids.get(name) != known_id
             }
-            if fresh:
-                self._changed(fresh)
+            if changed_ids:
+                self._changed(changed_ids)
         except (NetworkError, ConnectionError):
             return False
-        self._known |= fresh
+        self._known_ids |= changed_ids
         return True

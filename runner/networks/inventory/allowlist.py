@@ -47,7 +47,9 @@ def to_host_name(text: str) -> str:
 
 def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
     """Compile patterns into one regex for ``fullmatch``; ``*`` is the only wildcard."""
-    return re.compile("|".join(".*".join(map(re.escape, one.split("*"))) for one in patterns), re.DOTALL)
+    return re.compile(
+        "|".join(".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns), re.DOTALL
+    )
 
 
 def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[Host]:
@@ -56,26 +58,26 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
     Raises InventoryError if a pattern matches nothing, too many machines match, or a match has no address or
     a duplicate name.
     """
-    allowed: set[int] = set()
+    allowed_indexes: set[int] = set()
     for pattern in patterns:
         matches = matcher([pattern]).fullmatch
         # Default names count only as a fallback, so they never widen a pattern that matches already.
-        found = {index for index, machine in enumerate(machines) if matches(machine.name)} or {
+        matching = {index for index, machine in enumerate(machines) if matches(machine.name)} or {
             index for index, machine in enumerate(machines) if matches(machine.default_name or machine.name)
         }
-        if not found:
+        if not matching:
             raise InventoryError(
                 f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
             )
-        allowed |= found
-    chosen = [machines[index] for index in sorted(allowed)]
+        allowed_indexes |= matching
+    chosen = [machines[index] for index in sorted(allowed_indexes)]
     if len(chosen) > MAX_HOSTS:
         raise InventoryError(
             f"'allow' matches {len(chosen)} machines, above the limit of {MAX_HOSTS}: narrow the patterns"
         )
-    known: dict[str, Machine] = {}
+    by_name: dict[str, Machine] = {}
     for machine in chosen:
-        if (other := known.setdefault(machine.name, machine)) is not machine:
+        if (other := by_name.setdefault(machine.name, machine)) is not machine:
             text = f"two machines are named '{machine.name}', {other.source} and {machine.source}"
             raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
         if not machine.address:
@@ -84,6 +86,7 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
 
 
 def _host(machine: Machine) -> Host:
+    """Convert a machine to a Host. Raises InventoryError if a field is invalid."""
     try:
         return Host(
             name=machine.name,
@@ -113,6 +116,6 @@ def report_lines(where: str, machines: Sequence[Machine], hosts: Sequence[Host])
         yield f"  {host.name}  {host.address}  {host.source}"
     if len(hosts) > MAX_LISTED:
         yield f"  … and {len(hosts) - MAX_LISTED} more"
-    taken = {host.name for host in hosts}
-    if others := [machine for machine in machines if machine.name not in taken]:
-        yield f"  excluded, because 'allow' does not match them: {list_names(others)}"
+    allowed_names = {host.name for host in hosts}
+    if excluded := [machine for machine in machines if machine.name not in allowed_names]:
+        yield f"  excluded, because 'allow' does not match them: {list_names(excluded)}"

@@ -62,18 +62,18 @@ def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
 def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
     """Convert the output of ``ansible-inventory --list`` to the YAML format."""
 
-    def plain(value: Any) -> Any:
+    def unwrap(value: Any) -> Any:
         return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
     try:
         hostvars = {
-            h: {k: plain(v) for k, v in variables.items()}
-            for h, variables in data["_meta"]["hostvars"].items()
+            host_name: {key: unwrap(raw_value) for key, raw_value in variables.items()}
+            for host_name, variables in data["_meta"]["hostvars"].items()
         }
         return {
             name: {
-                "hosts": {plain(host): hostvars.get(plain(host)) for host in group.get("hosts", ())},
-                "children": dict.fromkeys(map(plain, group.get("children", ()))),
+                "hosts": {unwrap(host): hostvars.get(unwrap(host)) for host in group.get("hosts", ())},
+                "children": dict.fromkeys(map(unwrap, group.get("children", ()))),
                 "vars": group.get("vars"),
             }
             for name, group in sorted(data.items(), key=lambda item: item[0] != ALL)
@@ -91,7 +91,8 @@ def _is_ini(text: str) -> bool:
 
 
 def _read_ini(text: str, inventory: _Inventory) -> None:
-    name, kind = UNGROUPED, None
+    """Add the groups, hosts and variables of an INI inventory to ``inventory``. Raises InventoryError."""
+    group_name, section_kind = UNGROUPED, None
     for number, line in enumerate(text.splitlines(), 1):
         line = line.strip()
         if not line or line[0] in "#;":
@@ -99,33 +100,35 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         if line.startswith("["):
             section = _SECTION.fullmatch(line)
             if section is None or section[2] not in (None, "hosts", "children", "vars"):
+                # A host pattern may begin with a bracket too, as a range or an IPv6 address.
                 if _RANGE.fullmatch(line) or not (_RANGE.match(line) or _WITH_PORT.match(line)):
                     raise InventoryError(
                         f"line {number}: '{line}' is not a valid section header: expected [NAME], "
                         "[NAME:children] or [NAME:vars]"
                     )
             else:
-                name, kind = section[1].strip(), section[2]
-                inventory.groups.setdefault(name, Group())
+                group_name, section_kind = section[1].strip(), section[2]
+                inventory.groups.setdefault(group_name, Group())
                 continue
-        group = inventory.groups[name]
-        if kind == "vars":
+        group = inventory.groups[group_name]
+        if section_kind == "vars":
             key, _, value = line.partition("=")
             literal = _LITERAL.fullmatch(value.strip())
             group.variables[key.strip()] = (literal[1] if literal else value.strip()).strip("'\"")
             continue
         try:
-            first, *words = shlex.split(line, comments=True)
+            member, *assignments = shlex.split(line, comments=True)
         except ValueError as error:
             raise InventoryError(f"line {number}: {error}") from None
-        if kind == "children":
-            group.children.append(first)
+        if section_kind == "children":
+            group.children.append(member)
             continue
-        given = dict(word.partition("=")[::2] for word in words)
-        inventory.add_hosts(group, first, given)
+        host_variables = dict(assignment.partition("=")[::2] for assignment in assignments)
+        inventory.add_hosts(group, member, host_variables)
 
 
 def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
+    """Add a YAML inventory's group, with its hosts and child groups, to ``inventory``."""
     group = inventory.groups[name]
     if raw is None:
         return
@@ -136,12 +139,12 @@ def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
             raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
     group.variables.update(raw.get("vars") or {})
     for key in raw:  # in file order, because a host's later variables override its earlier ones
-        for member, inside in (raw[key] or {}).items() if key in ("hosts", "children") else ():
+        for member, definition in (raw[key] or {}).items() if key in ("hosts", "children") else ():
             if key == "children":
                 group.children.append(str(member))
-                _read_yaml(str(member), inside, inventory)
-            elif isinstance(inside or {}, dict):
-                inventory.add_hosts(group, str(member), inside or {})
+                _read_yaml(str(member), definition, inventory)
+            elif isinstance(definition or {}, dict):
+                inventory.add_hosts(group, str(member), definition or {})
             else:
                 raise InventoryError(
                     f"host '{member}' needs a mapping of variables: {{ansible_host: ADDRESS}}"
@@ -174,10 +177,10 @@ class _Inventory:
         if len(pattern) > _MAX_PATTERN:
             raise UnsafeInventory(f"'{pattern[:40]}…' is too long for a host name")
         parts: list[list[str]] = []
-        count, done = 1, 0
+        count, consumed = 1, 0
         for match in _RANGE.finditer(pattern):
-            parts += [[pattern[done : match.start()]], list(islice(_range(match), MAX_HOSTS + 1))]
-            count, done = count * len(parts[-1]), match.end()
+            parts += [[pattern[consumed : match.start()]], list(islice(_expand_range(match), MAX_HOSTS + 1))]
+            count, consumed = count * len(parts[-1]), match.end()
             if count > MAX_HOSTS:
                 raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
@@ -185,10 +188,11 @@ class _Inventory:
         self._entries += max(count, *map(len, parts), 1)
         if self._entries > MAX_ENTRIES:
             raise UnsafeInventory(f"its groups exceed the limit of {MAX_ENTRIES:,} entries at '{pattern}'")
-        return map("".join, product(*parts, [pattern[done:]]))
+        return map("".join, product(*parts, [pattern[consumed:]]))
 
 
-def _range(match: re.Match[str]) -> Iterable[str]:
+def _expand_range(match: re.Match[str]) -> Iterable[str]:
+    """Expand a range such as ``[01:20]``, ``[1:9:2]`` or ``[a:f]``. Raises InventoryError."""
     first, last, step = match[1] or "0", match[2], int(match[3] or 1)
     if step and first.isdecimal() and last.isdecimal():
         width = len(first) if first.startswith("0") else 0

@@ -26,6 +26,7 @@ class _Loader(yaml.CSafeLoader):
 
 
 def _untagged(loader: _Loader, node: yaml.Node) -> object:
+    """Construct a value that has one of Ansible's tags: a scalar as its text, anything else as ``{}``."""
     return node.value if isinstance(node, yaml.ScalarNode) else {}
 
 
@@ -72,12 +73,15 @@ class VariableFiles:
             try:
                 first = next((path for path in candidates if path.exists()), None)
                 files = _files(first, set()) if first else ()
-                self._cache[kind, name] = {k: v for file in files for k, v in self._read(file).items()}
+                self._cache[kind, name] = {
+                    key: value for file in files for key, value in self._read(file).items()
+                }
             except OSError as error:
                 raise InventoryError(f"{kind}/{name} cannot be read: {error.strerror}") from None
         return self._cache[kind, name]
 
     def _read(self, file: Path) -> dict[str, Any]:
+        """Read one variable file. An encrypted file is recorded in ``encrypted`` and gives no variables."""
         text = read_text(file)
         if text.startswith(VAULT):
             self.encrypted.append(file)

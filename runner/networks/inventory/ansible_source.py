@@ -68,7 +68,10 @@ def load(path: Path) -> LoadedInventory:
 
 
 def _resolve_with_ansible(path: Path) -> LoadedInventory | None:
-    """Return None if Ansible is missing or fails. Its errors are dropped: they quote lines with passwords."""
+    """Load an inventory with ``ansible-inventory``; return None if that program is missing or fails.
+
+    Its error messages are dropped, because they quote lines that may have passwords.
+    """
     if (program := shutil.which(PROGRAM)) is None:
         return None
     environment = os.environ | _ENVIRONMENT
@@ -77,10 +80,10 @@ def _resolve_with_ansible(path: Path) -> LoadedInventory | None:
             environment[name] = os.path.abspath(os.path.expanduser(environment[name]))
     try:
         # An ansible.cfg in the working directory could load plugins from the scenario's repository.
-        with tempfile.TemporaryDirectory() as empty:
+        with tempfile.TemporaryDirectory() as empty_folder:
             output = subprocess.check_output(
                 [os.path.abspath(program), "-i", str(path), "--list"],
-                cwd=empty,
+                cwd=empty_folder,
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,

@@ -50,24 +50,29 @@ def resolve_hosts(
             memberships[host].append(name)
     rank = _ranks(groups, parents)
     hosts, unusable = [], {}
-    for name, direct in memberships.items():
-        host_groups = [g for g in _with_ancestors(direct, parents) if g not in (ALL, UNGROUPED)]
-        order = [ALL, *(sorted(host_groups, key=rank.__getitem__) or [UNGROUPED])]
+    for name, direct_groups in memberships.items():
+        host_groups = [
+            group_name
+            for group_name in _with_ancestors(direct_groups, parents)
+            if group_name not in (ALL, UNGROUPED)
+        ]
+        precedence = [ALL, *(sorted(host_groups, key=rank.__getitem__) or [UNGROUPED])]
         layers = [
-            *(groups[g].variables for g in order if g in groups),
-            *(files.variables("group_vars", g) for g in order),
+            *(groups[group_name].variables for group_name in precedence if group_name in groups),
+            *(files.variables("group_vars", group_name) for group_name in precedence),
             host_variables[name],
             files.variables("host_vars", name),
         ]
         try:
-            hosts.append(_host(name, layers, host_groups))
+            hosts.append(_resolve_host(name, layers, host_groups))
         except InventoryError as error:
-            hosts.append(_host(name, [], host_groups))
+            hosts.append(_resolve_host(name, [], host_groups))
             unusable[name] = str(error)
     return hosts, unusable
 
 
 def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dict[str, tuple[int, int, str]]:
+    """Return each group's precedence as (depth, priority, name). Raises InventoryError for a cycle."""
     try:
         order = list(TopologicalSorter(parents).static_order())
     except CycleError as error:
@@ -91,11 +96,15 @@ def _with_ancestors(direct: list[str], parents: Mapping[str, list[str]]) -> list
     return groups
 
 
-def _host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host:
+def _resolve_host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host:
+    """Build a host from layers of variables, of which later ones take precedence. Raises InventoryError."""
     fields: dict[str, Any] = {"name": name, "groups": groups}
     for key, variables in VARIABLES.items():
-        values = (next((layer[v] for layer in reversed(layers) if v in layer), None) for v in variables)
-        value = next((str(v) for v in values if v not in (None, "")), None)
+        values = (
+            next((layer[variable] for layer in reversed(layers) if variable in layer), None)
+            for variable in variables
+        )
+        value = next((str(candidate) for candidate in values if candidate not in (None, "")), None)
         if value is None:
             continue
         if VAULT in value:

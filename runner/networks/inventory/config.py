@@ -13,14 +13,17 @@ from runner.networks.inventory.host import Host, UserField
 
 
 def _by_name(value: Any) -> Any:
+    """Expand the shorthand of a plain string to ``{name: …}``."""
     return {"name": value} if isinstance(value, str) else value
 
 
 def _by_path(value: Any) -> Any:
+    """Expand the shorthand of a plain string to ``{path: …}``."""
     return {"path": value} if isinstance(value, str) else value
 
 
 def _plain_address(text: str) -> str:
+    """Reject a Consul address that has credentials, or a scheme other than HTTP and HTTPS."""
     if "@" in text or (("://" in text) and not text.startswith(("http://", "https://"))):
         raise problem(
             "address", "'{v}' is not a valid Consul address: write https://consul.example.org:8501", v=text

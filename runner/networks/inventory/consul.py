@@ -44,22 +44,23 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
 def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
     """Return a description of the source and its machines in order. Raises InventoryError."""
     entries_by_node: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
-    centres = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
+    datacenters = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
     incomplete = False
-    for centre in centres:
-        entries, hidden = _entries(wanted, centre, token)
+    for datacenter in datacenters:
+        entries, hidden = _entries(wanted, datacenter, token)
         incomplete |= hidden
         for entry in entries:
             node = entry["Node"]
-            entries_by_node.setdefault((str(node.get("Datacenter") or centre), str(node["Node"])), []).append(
-                entry
-            )
-    where = f"service {wanted.service} of Consul at {wanted.address}"
+            entries_by_node.setdefault(
+                (str(node.get("Datacenter") or datacenter), str(node["Node"])), []
+            ).append(entry)
+    description = f"service {wanted.service} of Consul at {wanted.address}"
     if incomplete:
-        where += " (incomplete: ACLs hide some instances; the token needs node:read for all of them)"
+        description += " (incomplete: ACLs hide some instances; the token needs node:read for all of them)"
     try:
-        return where, [
-            _machine(node, centre, entries, wanted) for (centre, node), entries in entries_by_node.items()
+        return description, [
+            _machine(node, datacenter, entries, wanted)
+            for (datacenter, node), entries in entries_by_node.items()
         ]
     except (AttributeError, TypeError):
         raise InventoryError(
@@ -86,54 +87,59 @@ def _entries(spec: ConsulService, datacenter: str, token: str) -> tuple[list[Map
     return entries, hidden
 
 
-def _no_match_message(source: ConsulService, centre: str, token: str, *, hidden: bool) -> str:
+def _no_match_message(source: ConsulService, datacenter: str, token: str, *, hidden: bool) -> str:
     """Query the catalog to explain why no instance matched."""
-    within = f" in datacenter '{centre}'" if centre else ""
+    scope = f" in datacenter '{datacenter}'" if datacenter else ""
     services, filtered = _get(
-        source.address, "/v1/catalog/services", [("dc", centre)] if centre else [], token
+        source.address, "/v1/catalog/services", [("dc", datacenter)] if datacenter else [], token
     )
     if isinstance(services, dict) and source.service in services:
         tags = f" with the tags {', '.join(source.tags)}" if source.tags else ""
         health = f" whose health is {source.health}" if source.health != "any" else ""
-        has = ", ".join(map(str, services[source.service] or ()))
-        return f"service '{source.service}' has no instance{within}{tags}{health} (its tags: {has or 'none'})"
+        existing_tags = ", ".join(map(str, services[source.service] or ()))
+        return (
+            f"service '{source.service}' has no instance{scope}{tags}{health} "
+            f"(its tags: {existing_tags or 'none'})"
+        )
     if hidden or filtered:
         return (
-            f"the token has no permission to see service '{source.service}'{within}: it needs "
+            f"the token has no permission to see service '{source.service}'{scope}: it needs "
             "service:read and node:read"
         )
     names = ", ".join(sorted(services)[:12]) if isinstance(services, dict) else ""
-    may = "" if token else "; without a token, an ACL may hide it"
-    return f"there is no service '{source.service}'{within} (available: {names or 'none'}{may})"
+    acl_hint = "" if token else "; without a token, an ACL may hide it"
+    return f"there is no service '{source.service}'{scope} (available: {names or 'none'}{acl_hint})"
 
 
-def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], source: ConsulService) -> Machine:
+def _machine(
+    node: str, datacenter: str, entries: Sequence[Mapping[str, Any]], source: ConsulService
+) -> Machine:
     """Build a machine from a Consul node and its instances of the service.
 
     The node's address is used, because a service's address may belong to a container.
     """
-    about = entries[0]["Node"]
-    address = about.get("Address")
+    node_fields = entries[0]["Node"]
+    address = node_fields.get("Address")
     if source.tagged_address:
-        address = (about.get("TaggedAddresses") or {}).get(source.tagged_address)
+        address = (node_fields.get("TaggedAddresses") or {}).get(source.tagged_address)
     services = [entry.get("Service") or {} for entry in entries]
     labels: dict[str, str] = {}
-    for meta in (*(service.get("Meta") for service in reversed(services)), about.get("Meta")):
+    for meta in (*(service.get("Meta") for service in reversed(services)), node_fields.get("Meta")):
         labels.update({str(key): str(value) for key, value in (meta or {}).items()})
     if source.zone and source.zone not in labels:
-        has = ", ".join(sorted(labels)) or "none"
+        available = ", ".join(sorted(labels)) or "none"
         raise InventoryError(
-            f"node '{node}' has no metadata '{source.zone}' to read its zone from (available: {has})"
+            f"node '{node}' has no metadata '{source.zone}' to read its zone from (available: {available})"
         )
     return Machine(
         name=to_host_name(node),
-        source=f"node {node} in {centre}, {_health(entries)}",
+        source=f"node {node} in {datacenter}, {_health(entries)}",
         address=str(address or ""),
         lacks=f"it has no tagged address '{source.tagged_address}'"
         if source.tagged_address
         else "its Address field is empty",
         user=source.user,
-        zone=labels[source.zone] if source.zone else centre,
+        zone=labels[source.zone] if source.zone else datacenter,
         groups=tuple(dict.fromkeys(str(tag) for service in services for tag in service.get("Tags") or ())),
         labels=labels,
     )
@@ -157,6 +163,7 @@ def _base_url(address: str) -> str:
 
 
 def _tls_context() -> ssl.SSLContext:
+    """Create a TLS context from the ``CONSUL_…`` certificate variables. Raises InventoryError."""
     ca_file, ca_folder, certificate, key = (
         os.environ.get(f"CONSUL_{name}") or None for name in ("CACERT", "CAPATH", "CLIENT_CERT", "CLIENT_KEY")
     )
@@ -178,7 +185,7 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
     headers = {"X-Consul-Token": token} if token else {}
     tls = [urllib.request.HTTPSHandler(context=_tls_context())] if base.startswith("https:") else []
     opener = urllib.request.build_opener(_NoRedirects, *tls)
-    for delay_s in _pauses():
+    for delay_s in _retry_delays():
         try:
             with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as response:
                 return json.loads(input_files.read_stream(response)), response.headers.get(FILTERED) == "true"
@@ -196,7 +203,7 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
     raise AssertionError("unreachable: the last attempt returns or raises")
 
 
-def _pauses() -> Iterator[float | None]:
+def _retry_delays() -> Iterator[float | None]:
     """Yield the delay after each attempt, and None after the last."""
     yield from [AGAIN_S] * (TRIES - 1)
     yield None

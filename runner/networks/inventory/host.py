@@ -47,4 +47,6 @@ def hosts_by_selector(hosts: Sequence[Host]) -> Mapping[str, tuple[str, ...]]:
     for host in hosts:
         for group in (*host.groups, *(f"{key}={value}" for key, value in host.labels.items())):
             by_selector.setdefault(group, []).append(host.name)
-    return {k: tuple(v) for k, v in by_selector.items()} | {host.name: (host.name,) for host in hosts}
+    return {selector: tuple(names) for selector, names in by_selector.items()} | {
+        host.name: (host.name,) for host in hosts
+    }

@@ -65,26 +65,34 @@ def machines(text: bytes, wanted: TerraformState) -> list[Machine]:
 
 
 def _machines(resources: Sequence[_Resource], spec: TerraformState) -> list[Machine]:
+    """Return the machines that ``spec.resources`` matches, or else all resources of a known machine type."""
     if not resources:
         raise InventoryError(
             "the state is empty: check the directory and workspace, and that 'terraform apply' has run"
         )
     machine_types = _machine_types()
     if spec.resources is None:
-        selected = [r for r in resources if r.managed and r.kind in machine_types]
+        selected = [resource for resource in resources if resource.managed and resource.kind in machine_types]
         if not selected:
-            kinds = sorted({r.kind for r in resources if r.managed})
+            kinds = sorted({resource.kind for resource in resources if resource.managed})
             message = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
             raise InventoryError(f"{message}: set 'resources' and 'address' to select the machines")
     else:
         for pattern in spec.resources:
             regex = matcher([pattern])
-            if not any(regex.fullmatch(r.address) or regex.fullmatch(r.of) for r in resources):
+            if not any(
+                regex.fullmatch(resource.address) or regex.fullmatch(resource.of) for resource in resources
+            ):
                 raise InventoryError(f"the state has no resource '{pattern}'")
         any_pattern = matcher(spec.resources)
-        selected = [r for r in resources if any_pattern.fullmatch(r.address) or any_pattern.fullmatch(r.of)]
+        selected = [
+            resource
+            for resource in resources
+            if any_pattern.fullmatch(resource.address) or any_pattern.fullmatch(resource.of)
+        ]
     return [
-        _machine(r, machine_types.get(r.kind, {}), spec) for r in _with_elastic_addresses(selected, resources)
+        _machine(resource, machine_types.get(resource.kind, {}), spec)
+        for resource in _with_elastic_addresses(selected, resources)
     ]
 
 
@@ -140,28 +148,37 @@ def _root(text: bytes) -> Mapping[str, Any]:
 
 def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
     """Yield the resources of all modules, skipping deposed instances."""
-    left = [root]
-    while left:
-        module = left.pop()
-        within = str(module.get("address") or "")
-        for one in module.get("resources") or ():
-            if one.get("deposed_key"):
+    pending = [root]
+    while pending:
+        module = pending.pop()
+        module_address = str(module.get("address") or "")
+        for instance in module.get("resources") or ():
+            if instance.get("deposed_key"):
                 continue
-            managed = one.get("mode") != "data"
-            parts = (within, "" if managed else "data", str(one.get("type")), str(one.get("name")))
-            yield _Resource(
-                address=str(one.get("address")),
-                of=".".join(part for part in parts if part),
-                module=within,
-                kind=str(one.get("type")),
-                managed=managed,
-                values=one.get("values") or {},
-                hidden=one.get("sensitive_values") or {},
+            managed = instance.get("mode") != "data"
+            parts = (
+                module_address,
+                "" if managed else "data",
+                str(instance.get("type")),
+                str(instance.get("name")),
             )
-        left += reversed(module.get("child_modules") or [])
+            yield _Resource(
+                address=str(instance.get("address")),
+                of=".".join(part for part in parts if part),
+                module=module_address,
+                kind=str(instance.get("type")),
+                managed=managed,
+                values=instance.get("values") or {},
+                hidden=instance.get("sensitive_values") or {},
+            )
+        pending += reversed(module.get("child_modules") or [])
 
 
 def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: TerraformState) -> Machine:
+    """Build a machine from a resource, with the attribute paths of ``source`` or else of ``type_schema``.
+
+    Sensitive labels and tags are left out. Raises InventoryError.
+    """
     address_paths = [source.address] if source.address else type_schema.get("address", ())
     if not address_paths:
         raise InventoryError(f"the address attribute of {resource.address} is unknown: set 'address'")
@@ -171,15 +188,15 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         raise InventoryError(f"{resource.address} has no attribute '{source.name}' to read its name from")
     addresses = (_bare_address(text) for path in address_paths for text in _strings_at(resource.values, path))
     usable = (text for text in addresses if source.address or _is_routable(text))
-    hidden = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
-    labels = type_schema.get("labels", "")
-    label_values = resource.values.get(labels) if labels not in hidden else None
+    sensitive_keys = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
+    labels_key = type_schema.get("labels", "")
+    label_values = resource.values.get(labels_key) if labels_key not in sensitive_keys else None
     tags = (
         _strings_at(resource.values, type_schema["tags"])
-        if "tags" in type_schema and type_schema["tags"] not in hidden
+        if "tags" in type_schema and type_schema["tags"] not in sensitive_keys
         else ()
     )
-    paths = (
+    terraform_paths = (
         resource.module,
         resource.of,
         _INSTANCE_KEY.sub("", resource.module),
@@ -192,13 +209,16 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         lacks=f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute",
         user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
         zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
-        groups=tuple(dict.fromkeys(group for group in (*paths, *tags) if group)),
-        labels={str(k): str(v) for k, v in label_values.items()} if isinstance(label_values, dict) else {},
+        groups=tuple(dict.fromkeys(group for group in (*terraform_paths, *tags) if group)),
+        labels={str(label): str(label_value) for label, label_value in label_values.items()}
+        if isinstance(label_values, dict)
+        else {},
         default_name=default_name,
     )
 
 
 def _name(resource: _Resource, attributes: Sequence[str]) -> str:
+    """Return the first non-empty host name in these attributes of a resource, or an empty string."""
     names = (to_host_name(text) for path in attributes for text in _strings_at(resource.values, path))
     return next(filter(None, names), "")
 
@@ -209,7 +229,7 @@ def _strings_at(value: Any, path: str) -> Sequence[str]:
         first, _, rest = path.partition(".")
         if first.isdecimal():
             return _strings_at(value[int(first)], rest) if int(first) < len(value) else ()
-        return [text for one in value for text in _strings_at(one, path)]
+        return [text for item in value for text in _strings_at(item, path)]
     if not path:
         return [str(value)] if isinstance(value, str | int | float) and value != "" else ()
     if not isinstance(value, dict):
@@ -222,8 +242,8 @@ def _strings_at(value: Any, path: str) -> Sequence[str]:
 
 def _is_sensitive(marks: Any) -> bool:
     """Return whether any part of a value is sensitive; ``marks`` mirrors the value's structure."""
-    inside = marks.values() if isinstance(marks, dict) else marks if isinstance(marks, list) else ()
-    return marks is True or any(map(_is_sensitive, inside))
+    children = marks.values() if isinstance(marks, dict) else marks if isinstance(marks, list) else ()
+    return marks is True or any(map(_is_sensitive, children))
 
 
 def _bare_address(text: str) -> str:

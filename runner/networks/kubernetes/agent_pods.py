@@ -100,7 +100,7 @@ class AgentPods:
     def dry_run(self) -> None:
         """Check with a server-side dry run that agents can be created. Raises NetworkError."""
         try:
-            self._cluster.create(JOBS, self._job("any"), self.namespace, dry=True)
+            self._cluster.create(JOBS, self._job_manifest("any"), self.namespace, dry=True)
         except ApiError as error:
             if error.status != 404:
                 raise
@@ -111,15 +111,15 @@ class AgentPods:
 
     def start(self, hosts: Iterable[str]) -> None:
         """Deploy an agent to each host that has none. Raises NetworkError naming the host."""
-        new = [host for host in hosts if host not in self._pods]  # includes agents that failed to start
-        for host in new:
+        new_hosts = [host for host in hosts if host not in self._pods]  # includes agents that failed to start
+        for host in new_hosts:
             if host not in self._jobs:
-                self._create_job(self._job(host))
-        self._await(new)
-        if new:
-            code = deployment.archive()
-            with ThreadPoolExecutor(min(len(new), 16)) as pool:
-                list(pool.map(lambda host: self._begin(host, code), new))
+                self._create_job(self._job_manifest(host))
+        self._wait_until_running(new_hosts)
+        if new_hosts:
+            archive = deployment.archive()
+            with ThreadPoolExecutor(min(len(new_hosts), 16)) as pool:
+                list(pool.map(lambda host: self._upload_and_start(host, archive), new_hosts))
 
     def take_over(self) -> list[str]:
         """Adopt running agent pods that earlier runs left for the same state directory.
@@ -140,18 +140,18 @@ class AgentPods:
 
     def connect(self, host: str) -> Pipe:
         """Connect to the host's daemon, starting it if needed. Raises OSError."""
-        begun = self._unused_pipes.pop(host, None)
-        if begun is not None:
-            return begun
-        if why := self._host_probes.unreachable_reason(host):
-            raise _lost(why)
+        open_pipe = self._unused_pipes.pop(host, None)
+        if open_pipe is not None:
+            return open_pipe
+        if reason := self._host_probes.unreachable_reason(host):
+            raise _host_lost_error(reason)
         try:
             sock = self._cluster.execute(
                 self.namespace, self._pods[host], deployment.attach(self._state, self._run)
             )
         except ApiError as error:
-            if why := dial_failure(str(error)):
-                raise _lost(why) from None
+            if reason := dial_failure(str(error)):
+                raise _host_lost_error(reason) from None
             raise ConnectionError(0, str(error)) from None
         except NetworkError as error:
             raise ConnectionError(0, str(error)) from None
@@ -176,6 +176,10 @@ class AgentPods:
     # -- pods
 
     def _create_job(self, job: Json) -> None:
+        """Create an agent's Job.
+
+        If ``remove`` was called meanwhile, delete it again and raise NetworkError.
+        """
         created = self._cluster.create(JOBS, job, self.namespace)
         self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = created["metadata"]["name"]
         if self._removed:
@@ -185,11 +189,12 @@ class AgentPods:
     def _recreate_without_cpu_request(self, host: str) -> None:
         """Recreate the agent's Job without a CPU request, for a host with no allocatable CPU."""
         self._cluster.delete(JOBS, self._jobs[host], self.namespace, propagationPolicy="Background")
-        job = self._job(host)
+        job = self._job_manifest(host)
         del job["spec"]["template"]["spec"]["containers"][0]["resources"]
         self._create_job(job)
 
-    def _job(self, host: str) -> Json:
+    def _job_manifest(self, host: str) -> Json:
+        """Return the Job that runs a privileged agent pod on one host."""
         folders = {"state": deployment.STATE, "groups": "/sys/fs/cgroup"}
         labels = {RUN: self._label, APP: AGENT, **self._deployment}
         container = {
@@ -223,15 +228,17 @@ class AgentPods:
             },
         }
 
-    def _await(self, hosts: Iterable[str]) -> None:
+    def _wait_until_running(self, hosts: Iterable[str]) -> None:
         """Wait until the agents' pods run."""
         waiting, began = set(hosts), time.monotonic()
         while waiting:
             if self._removed:
                 raise NetworkError("the run ended while an agent was being deployed")
             items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
-            jobs = {name: host for host, name in self._jobs.items()}
-            pods_by_host = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
+            host_by_job = {name: host for host, name in self._jobs.items()}
+            pods_by_host = {
+                host_by_job.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items
+            }
             scheduled = {host: item for host, item in pods_by_host.items() if host is not None}
             for host in waiting & scheduled.keys():
                 if _is_out_of_resources(scheduled[host]):
@@ -256,11 +263,12 @@ class AgentPods:
             if waiting:
                 time.sleep(POLL_S)
 
-    def _raise_if_failed(self, host: str, item: Json) -> None:
-        status = item["status"]
+    def _raise_if_failed(self, host: str, pod: Json) -> None:
+        """Raise NetworkError if an agent's pod has ended, or waits for a reason that will not resolve."""
+        status = pod["status"]
         if status.get("phase") in ("Failed", "Succeeded"):
-            why = status.get("message") or status.get("reason") or "its container exited"
-            raise NetworkError(f"the agent's pod on {host} is not running: {why}")
+            reason = status.get("message") or status.get("reason") or "its container exited"
+            raise NetworkError(f"the agent's pod on {host} is not running: {reason}")
         for container in status.get("containerStatuses", ()):
             waiting = container["state"].get("waiting", {})
             if waiting.get("reason") in _FATAL_REASONS:
@@ -270,7 +278,7 @@ class AgentPods:
                     "can pull"
                 )
 
-    def _begin(self, host: str, code: bytes) -> None:
+    def _upload_and_start(self, host: str, code: bytes) -> None:
         """Upload and start the agent now, so that all hosts start in parallel."""
         self._exec(host, deployment.unpack(), code)
         with contextlib.suppress(OSError):  # the next connect retries and reports the error
@@ -286,11 +294,11 @@ class AgentPods:
             raise NetworkError(f"a command failed in the agent's container on {host}: {error}") from None
 
 
-def _lost(why: str) -> HostLost:
-    return HostLost(0, f"the cluster cannot reach the host either ({why})")
+def _host_lost_error(reason: str) -> HostLost:
+    return HostLost(0, f"the cluster cannot reach the host either ({reason})")
 
 
 def _is_out_of_resources(item: Json) -> bool:
     """Return whether the kubelet rejected the pod because its resource request did not fit."""
-    claims = item["spec"]["containers"][0].get("resources")
-    return bool(claims) and str(item["status"].get("reason")).startswith("OutOf")
+    resources = item["spec"]["containers"][0].get("resources")
+    return bool(resources) and str(item["status"].get("reason")).startswith("OutOf")

@@ -87,7 +87,7 @@ class Cluster:
 
     def get(self, kind: Kind, name: str, namespace: str = "") -> Json:
         """Fetch one object from the Kubernetes API."""
-        return self._ask("get", kind, namespace, name)
+        return self._request_json("get", kind, namespace, name)
 
     def find(self, kind: Kind, name: str, namespace: str = "") -> Json | None:
         """Fetch one object, or return None if it does not exist."""
@@ -103,12 +103,12 @@ class Cluster:
         query = {"limit": str(PAGE), **({"labelSelector": labels} if labels else {})}
         items: list[Json] = []
         while True:
-            page = self._ask("list", kind, namespace, query=query)
+            page = self._request_json("list", kind, namespace, query=query)
             items += page.get("items", ())
-            following = page["metadata"].get("continue")
-            if not following:
+            continue_token = page["metadata"].get("continue")
+            if not continue_token:
                 return items, str(page["metadata"].get("resourceVersion", ""))
-            query["continue"] = following
+            query["continue"] = continue_token
 
     def create(
         self, kind: Kind, body: Json, namespace: str = "", *, dry: bool = False, strict: bool = False
@@ -118,20 +118,20 @@ class Cluster:
         ``dry`` requests a dry run. ``strict`` rejects unknown fields, which are otherwise dropped.
         """
         query = {**({"dryRun": "All"} if dry else {}), **({"fieldValidation": "Strict"} if strict else {})}
-        return self._ask("create", kind, namespace, query=query, body=body)
+        return self._request_json("create", kind, namespace, query=query, body=body)
 
     def update(self, kind: Kind, body: Json, namespace: str = "") -> Json:
         """Replace an object. Raises ApiError with status 409 if its resource version is stale."""
-        return self._ask("update", kind, namespace, body["metadata"]["name"], body=body)
+        return self._request_json("update", kind, namespace, body["metadata"]["name"], body=body)
 
     def patch(self, kind: Kind, name: str, changes: Json, namespace: str = "") -> None:
         """Apply a strategic merge patch."""
-        self._ask("patch", kind, namespace, name, body=changes)
+        self._request_json("patch", kind, namespace, name, body=changes)
 
     def delete(self, kind: Kind, name: str, namespace: str = "", **options: Any) -> None:
         """Delete an object, ignoring 404 Not Found."""
         try:
-            self._ask("delete", kind, namespace, name, body=options or None)
+            self._request_json("delete", kind, namespace, name, body=options or None)
         except ApiError as error:
             if error.status != 404:
                 raise
@@ -160,17 +160,18 @@ class Cluster:
         }
         response = self._send("watch", kind, namespace, "", query, None, within_s + CONNECT_WITHIN_S)
         try:
-            yield from self._changes(response, kind, namespace)
+            yield from self._read_watch_events(response, kind, namespace)
         finally:
             response.close()
 
-    def _changes(self, response: Any, kind: Kind, namespace: str) -> Iterator[Json]:
+    def _read_watch_events(self, response: Any, kind: Kind, namespace: str) -> Iterator[Json]:
+        """Yield the events of a watch response, one per line. Raises ApiError and Unreachable."""
         import urllib3
 
-        rest = b""
+        partial_line = b""
         try:
             for data in response.stream(1 << 16):
-                *lines, rest = (rest + data).split(b"\n")
+                *lines, partial_line = (partial_line + data).split(b"\n")
                 for line in filter(None, lines):
                     change = json.loads(line)
                     if change["type"] == "ERROR":
@@ -210,8 +211,10 @@ class Cluster:
         from kubernetes.stream.ws_client import create_websocket
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        words = [("command", word) for word in argv] + ([("container", container)] if container else [])
-        query = urlencode([*words, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
+        parameters = [("command", argument) for argument in argv] + (
+            [("container", container)] if container else []
+        )
+        query = urlencode([*parameters, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
         url = "ws" + self._config.host.removeprefix("http") + path
         backoff = Backoff(reads=False)
@@ -233,7 +236,7 @@ class Cluster:
 
     # -- requests
 
-    def _ask(
+    def _request_json(
         self,
         verb: str,
         kind: Kind,
@@ -243,6 +246,7 @@ class Cluster:
         query: Mapping[str, str] | None = None,
         body: Json | None = None,
     ) -> Json:
+        """Send a request and return its parsed JSON response. Raises ApiError and Unreachable."""
         response = self._send(verb, kind, namespace, name, query or {}, body, READ_TIMEOUT_S)
         import urllib3
 
@@ -280,6 +284,7 @@ class Cluster:
                 )
 
     def _request(self, method: str, url: str, body: Json | None, within_s: float) -> Any:
+        """Send one HTTP request, retrying only a failed connection attempt. Raises Unreachable."""
         import urllib3
 
         self.requests += 1
@@ -305,13 +310,18 @@ class Cluster:
     def _headers(self) -> dict[str, str]:
         """Return the authentication headers, refreshing tokens from credential plugins."""
         settings = self._config.auth_settings().values()
-        return {s["key"]: s["value"] for s in settings if s["in"] == "header" and s["value"]}
+        return {
+            setting["key"]: setting["value"]
+            for setting in settings
+            if setting["in"] == "header" and setting["value"]
+        }
 
     # -- error messages
 
     def _api_error(
         self, verb: str, kind: Kind, namespace: str, name: str, status: int, body: bytes, suffix: str = ""
     ) -> ApiError:
+        """Convert an error response to an ApiError, with a remedy for failed authentication or RBAC."""
         try:
             detail = str(json.loads(body)["message"])
         except (ValueError, KeyError, TypeError):
@@ -330,6 +340,7 @@ class Cluster:
         return ApiError(f"the cluster refused to {verb} {resource}: {detail}{suffix}", status)
 
     def _unreachable_error(self, error: Exception) -> Unreachable:
+        """Convert a connection error to Unreachable, described by its innermost cause."""
         reason: Any = error
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason

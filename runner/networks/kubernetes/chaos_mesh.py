@@ -68,20 +68,20 @@ class ChaosMesh:
         self._created: dict[str, str] = {}
         """Serialized spec → the name of the resource created for it."""
         self._changed = threading.Condition()
-        self._coming: list[Mapping[str, Any]] = []
+        self._scheduled: list[Mapping[str, Any]] = []
         self._ended = False
         self.on_begun: OnEvent
         """The callback for each change's ``began`` event, called from the background thread."""
-        self.former = self._names(RUN)
+        self.former = self._resource_names(RUN)
         """Resources left by earlier runs, which must be dead because this run has the lock."""
         self._remove_all(self.former)
-        self._thread = threading.Thread(target=self._work, name="chaos-mesh", daemon=True)
+        self._thread = threading.Thread(target=self._apply_changes, name="chaos-mesh", daemon=True)
         self._thread.start()
 
     def take(self, changes: Sequence[Mapping[str, Any]]) -> None:
         """Replace all scheduled link fault changes. Times are on the runner's monotonic clock."""
         with self._changed:
-            self._coming = sorted(changes, key=lambda change: float(change["at"]))
+            self._scheduled = sorted(changes, key=lambda change: float(change["at"]))
             self._changed.notify()
 
     def end(self) -> None:
@@ -90,19 +90,21 @@ class ChaosMesh:
             self._ended = True
             self._changed.notify()
         self._thread.join()
-        self._remove_all(self._names(f"{RUN}={self._label}"))
+        self._remove_all(self._resource_names(f"{RUN}={self._label}"))
 
     def _remove_all(self, names: Collection[str]) -> None:
-        if left := self._remove(names, LEFT_AFTER_S):
+        """Delete resources, and raise NetworkError if any still exist after ``LEFT_AFTER_S``."""
+        if remaining := self._remove(names, LEFT_AFTER_S):
             raise NetworkError(
-                f"Chaos Mesh did not finish deleting NetworkChaos {join_names(left)} in "
+                f"Chaos Mesh did not finish deleting NetworkChaos {join_names(remaining)} in "
                 f"namespace '{self._namespace}'"
             )
 
     # -- the thread
 
-    def _work(self) -> None:
-        while (change := self._next()) is not None:
+    def _apply_changes(self) -> None:
+        """Apply each scheduled change when it is due, and report it with a ``began`` event."""
+        while (change := self._wait_for_next_change()) is not None:
             at = time.monotonic()
             done, problems = self._reconcile(change["state"])
             fields = {
@@ -114,41 +116,51 @@ class ChaosMesh:
             }
             self.on_begun({"event": "began", **fields})
 
-    def _next(self) -> Mapping[str, Any] | None:
+    def _wait_for_next_change(self) -> Mapping[str, Any] | None:
         """Wait until the next change is due and return it; return None after ``end``."""
         with self._changed:
             while not self._ended:
                 if self._is_due():
-                    return self._coming.pop(0)
-                self._changed.wait(self._coming[0]["at"] - time.monotonic() if self._coming else None)
+                    return self._scheduled.pop(0)
+                self._changed.wait(self._scheduled[0]["at"] - time.monotonic() if self._scheduled else None)
         return None
 
     def _is_due(self) -> bool:
-        return self._ended or (bool(self._coming) and self._coming[0]["at"] <= time.monotonic())
+        """Return whether the next change is due, or the run has ended."""
+        return self._ended or (bool(self._scheduled) and self._scheduled[0]["at"] <= time.monotonic())
 
     def _reconcile(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
         """Reconcile the resources with ``state``; return the completion time and any problems."""
         desired = {
-            json.dumps(spec, sort_keys=True): spec for spec in chaos_mesh_specs.specs(state, self._selected)
+            json.dumps(spec, sort_keys=True): spec
+            for spec in chaos_mesh_specs.specs(state, self._pod_selector)
         }
         problems = []
         try:
-            new = {self._create(text, desired[text]) for text in desired.keys() - self._created.keys()}
-            done = time.monotonic()
-            problems = self._await(new)
-            done = done if problems else time.monotonic()
-            old = {name for text, name in self._created.items() if text not in desired}
-            if left := self._remove(old, GONE_WITHIN_S):
-                problems.append(f"Chaos Mesh has not finished deleting NetworkChaos {join_names(left)} yet")
-            self._created = {text: name for text, name in self._created.items() if name not in old}
+            created = {
+                self._create(spec_json, desired[spec_json])
+                for spec_json in desired.keys() - self._created.keys()
+            }
+            done_at = time.monotonic()
+            problems = self._wait_for_injection(created)
+            done_at = done_at if problems else time.monotonic()
+            obsolete = {name for spec_json, name in self._created.items() if spec_json not in desired}
+            if remaining := self._remove(obsolete, GONE_WITHIN_S):
+                problems.append(
+                    f"Chaos Mesh has not finished deleting NetworkChaos {join_names(remaining)} yet"
+                )
+            self._created = {
+                spec_json: name for spec_json, name in self._created.items() if name not in obsolete
+            }
         except NetworkError as error:
             return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
-        return time.monotonic() if old else done, problems
+        return time.monotonic() if obsolete else done_at, problems
 
-    def _selected(self, nodes: Collection[str]) -> Json:
+    def _pod_selector(self, nodes: Collection[str]) -> Json:
         return {"pods": {self._namespace: [self._pod_of(node) for node in nodes]}}
 
-    def _create(self, text: str, spec: Json) -> str:
+    def _create(self, spec_json: str, spec: Json) -> str:
+        """Create a NetworkChaos resource, remember it under its serialized spec, and return its name."""
         metadata = {"generateName": "seatrial-", "labels": {RUN: self._label}}
         manifest = {
             "apiVersion": f"{NETWORK_CHAOS.group}/{NETWORK_CHAOS.version}",
@@ -157,22 +169,27 @@ class ChaosMesh:
             "spec": {**spec, "duration": self._duration},
         }
         name = str(self._cluster.create(NETWORK_CHAOS, manifest, self._namespace)["metadata"]["name"])
-        self._created[text] = name
+        self._created[spec_json] = name
         return name
 
-    def _await(self, names: Collection[str]) -> list[str]:
+    def _wait_for_injection(self, names: Collection[str]) -> list[str]:
         """Wait for injection, a timeout or the next change; describe resources not yet injected."""
         started_at, resources = time.monotonic(), {}
         while names:
             with contextlib.suppress(Unreachable):
                 resources = self._list_resources(f"{RUN}={self._label}")
-            pending = sorted(n for n in names if not chaos_mesh_specs.is_injected(resources.get(n, {})))
+            pending = sorted(
+                name for name in names if not chaos_mesh_specs.is_injected(resources.get(name, {}))
+            )
             took_s = time.monotonic() - started_at
             if not pending:
                 break
             if took_s > INJECTION_TIMEOUT_S or self._is_due():
                 last_error = next(
-                    filter(None, (chaos_mesh_specs.last_failure(resources.get(n, {})) for n in pending)), ""
+                    filter(
+                        None, (chaos_mesh_specs.last_failure(resources.get(name, {})) for name in pending)
+                    ),
+                    "",
                 )
                 hint = (
                     f"its last error: {last_error}"
@@ -192,7 +209,7 @@ class ChaosMesh:
         items, _ = self._cluster.list(NETWORK_CHAOS, self._namespace, labels)
         return {str(item["metadata"]["name"]): item for item in items}
 
-    def _names(self, labels: str) -> set[str]:
+    def _resource_names(self, labels: str) -> set[str]:
         return set(self._list_resources(labels))
 
     def _remove(self, names: Collection[str], within_s: float) -> list[str]:
@@ -203,7 +220,7 @@ class ChaosMesh:
                 for name in remaining - deleted:
                     self._cluster.delete(NETWORK_CHAOS, name, self._namespace)
                     deleted.add(name)
-                remaining &= self._names(RUN)
+                remaining &= self._resource_names(RUN)
             if not remaining or time.monotonic() > deadline:
                 break
             time.sleep(POLL_S)
@@ -214,16 +231,16 @@ class MeshFleet(Fleet):
     """Agent connections that delegate link faults to Chaos Mesh; agents apply all other faults."""
 
     def __init__(self, on_event: OnEvent) -> None:
-        super().__init__(self._heard)
+        super().__init__(self._merge_and_forward)
         self._forward_event = on_event
         self._mesh: ChaosMesh | None = None
-        self._part: dict[str, Event] = {}
+        self._first_confirmations: dict[str, Event] = {}
         """Change key → its first ``began`` event, from either Chaos Mesh or the agents."""
-        self._both = threading.Lock()
+        self._confirmations_lock = threading.Lock()
 
     def use(self, mesh: ChaosMesh) -> None:
         """Send partitions and link faults to this Chaos Mesh controller instead of the agents."""
-        self._mesh, mesh.on_begun = mesh, self._heard
+        self._mesh, mesh.on_begun = mesh, self._merge_and_forward
 
     @property
     def undone(self) -> list[Mapping[str, Any]]:
@@ -243,19 +260,23 @@ class MeshFleet(Fleet):
         """Send a request; a change begins only after Chaos Mesh also confirms it or times out."""
         if do == "reconcile" and self._mesh is not None:
             self._mesh.take(fields["changes"])
-            fields["changes"] = [{**c, "state": _without_links(c["state"])} for c in fields["changes"]]
+            fields["changes"] = [
+                {**change, "state": _without_links(change["state"])} for change in fields["changes"]
+            ]
         return super().request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
 
-    def _heard(self, event: Event) -> None:
+    def _merge_and_forward(self, event: Event) -> None:
+        """Forward an event. A ``began`` event waits until both Chaos Mesh and the agents have sent theirs."""
         if event["event"] != "began":
             self._forward_event(event)
             return
-        with self._both:
-            other = self._part.pop(event["key"], None)
+        with self._confirmations_lock:
+            other = self._first_confirmations.pop(event["key"], None)
             if other is None:
-                self._part[event["key"]] = event
+                self._first_confirmations[event["key"]] = event
                 return
-        self._forward_event(_merge_began(*sorted((event, other), key=lambda one: "hosts" in one)))
+        # Only the agents' event has ``hosts``, so it sorts last.
+        self._forward_event(_merge_began(*sorted((event, other), key=lambda began: "hosts" in began)))
 
 
 def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:

@@ -46,10 +46,10 @@ def specs(state: Mapping[str, Any], selected: Callable[[Collection[str]], Json])
     """
     result = []
     for direction, sources, targets in _cuts(state.get("cuts") or {"blocks": [], "cut": []}):
-        result.append(_between(selected, sources, targets, direction) | {"action": "partition"})
+        result.append(_endpoints(selected, sources, targets, direction) | {"action": "partition"})
     links = state.get("links") or {"blocks": [], "shaped": []}
-    for i, j, condition in links["shaped"]:
-        ends = _between(selected, links["blocks"][i], links["blocks"][j], "to")
+    for source_block, target_block, condition in links["shaped"]:
+        ends = _endpoints(selected, links["blocks"][source_block], links["blocks"][target_block], "to")
         result.append(ends | {"action": "netem"} | _netem(condition))
     return result
 
@@ -58,12 +58,15 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
     """Yield (direction, sources, targets), covering each pair of nodes at most once."""
     blocks, cut = cuts["blocks"], {(i, j) for i, j in cuts["cut"]}
     for i, block in enumerate(blocks):
-        both = [n for j in range(i + 1, len(blocks)) if {(i, j), (j, i)} <= cut for n in blocks[j]]
+        both_ways = [peer for j in range(i + 1, len(blocks)) if {(i, j), (j, i)} <= cut for peer in blocks[j]]
         one_way = [
-            n for j in range(len(blocks)) if i != j and (i, j) in cut and (j, i) not in cut for n in blocks[j]
+            peer
+            for j in range(len(blocks))
+            if i != j and (i, j) in cut and (j, i) not in cut
+            for peer in blocks[j]
         ]
-        if both:
-            yield "both", block, both
+        if both_ways:
+            yield "both", block, both_ways
         if one_way:
             yield "to", block, one_way
         if (i, i) in cut:  # one spec per node: a node among its own targets could not reach itself
@@ -71,40 +74,50 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
                 yield "both", [node], block[k:]
 
 
-def _between(
+def _endpoints(
     selected: Callable[[Collection[str]], Json],
     sources: Collection[str],
     targets: Collection[str],
     direction: str,
 ) -> Json:
+    """Return the fields of a spec that select its source pods, target pods and direction."""
     target = {"mode": "all", "selector": selected(targets)}
     return {"mode": "all", "selector": selected(sources), "direction": direction, "target": target}
 
 
 def _netem(condition: Mapping[str, float]) -> Json:
+    """Convert a link condition to NetworkChaos fields: probabilities in percent, times in microseconds."""
     netem: Json = {
-        part: {part: f"{100 * condition[part]:.6g}"} for part in _PROBABILITIES if condition.get(part)
+        effect: {effect: f"{100 * condition[effect]:.6g}"}
+        for effect in _PROBABILITIES
+        if condition.get(effect)
     }
     if condition.get("delay_s"):
         netem["delay"] = {
-            "latency": _time(condition["delay_s"]),
-            "jitter": _time(condition.get("jitter_s", 0)),
+            "latency": _microseconds(condition["delay_s"]),
+            "jitter": _microseconds(condition.get("jitter_s", 0)),
         }
     return netem
 
 
-def _time(seconds: float) -> str:
+def _microseconds(seconds: float) -> str:
     return f"{round(seconds * 1e6)}us"
 
 
 def is_injected(resource: Mapping[str, Any]) -> bool:
     """Return whether Chaos Mesh reports the resource as injected into all targets."""
     conditions = (resource.get("status") or {}).get("conditions") or ()
-    return any(c["type"] == "AllInjected" and c["status"] == "True" for c in conditions)
+    return any(
+        condition["type"] == "AllInjected" and condition["status"] == "True" for condition in conditions
+    )
 
 
 def last_failure(resource: Mapping[str, Any]) -> str:
     """Return the latest failure message from Chaos Mesh, or an empty string."""
     records = ((resource.get("status") or {}).get("experiment") or {}).get("containerRecords") or ()
-    failed = [e for r in records for e in r.get("events") or () if e.get("type") == "Failed"]
-    return str(max(failed, key=lambda e: str(e.get("timestamp"))).get("message", "")) if failed else ""
+    failed = [
+        event for record in records for event in record.get("events") or () if event.get("type") == "Failed"
+    ]
+    return (
+        str(max(failed, key=lambda event: str(event.get("timestamp"))).get("message", "")) if failed else ""
+    )

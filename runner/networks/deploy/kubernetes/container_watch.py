@@ -66,18 +66,18 @@ class ContainerWatch:
 
     def settle(self, backend: Backend, *, is_deployed: bool) -> None:
         """Record the state at the end of the run. After a complete deployment, first wait for the tasks."""
-        began = time.monotonic()
+        settle_start = time.monotonic()
         self._catch_up()
         if not is_deployed:
             return
-        late, running = self._await_containers(backend, began)
-        if time.monotonic() - began > _QUIET_S:
+        unstarted, running = self._await_containers(backend, settle_start)
+        if time.monotonic() - settle_start > _QUIET_S:
             self._catch_up()
-        for container, cause in late:
+        for container, cause in unstarted:
             self._ledger.failed(container, code=None, text=cause, may_retry=backend.is_abandoned())
         for container in running:
             self._ledger.unfinished(container, is_cut_short=backend.is_abandoned())
-        self._quiet_until = began + _QUIET_S
+        self._quiet_until = settle_start + _QUIET_S
 
     def begin_teardown(self) -> None:
         """Count only earlier exits from now on. A pod's final status has those not yet reported."""
@@ -98,28 +98,32 @@ class ContainerWatch:
             self._catch_up()
 
     def _await_containers(
-        self, backend: Backend, began: float
+        self, backend: Backend, settle_start: float
     ) -> tuple[list[tuple[Container, str]], list[Container]]:
-        """Wait; return the containers that have not started, with the causes, and the unfinished tasks."""
-        deploy, reported = backend.deploy, False
+        """Wait for pods to start and tasks to finish, up to their time limits.
+
+        Return the containers that have not started, each with the cause, and the tasks that still run.
+        """
+        deploy, is_reported = backend.deploy, False
         with self._lock:  # a CronJob may always have some Job running
-            instances = {one.instance for one in self.failures.unfinished()}
+            instances = {task.instance for task in self.failures.unfinished()}
         while True:
             events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]
             with self._lock:
-                late = list(self.failures.unstarted(events))
-                started = instances - {container.instance for container, _ in late}
-                running = [one for one in self.failures.unfinished() if one.instance in started]
-            awaited = [one for one in running if not deploy.allows_failure(one.name, one.owner)]
-            limit_s = max(START_WITHIN_S if late else 0.0, deploy.within.seconds() if awaited else 0.0)
-            if time.monotonic() - began >= limit_s or backend.is_abandoned():
-                return late, running
-            if awaited and not reported:
-                backend.report(f"waiting for {', '.join(sorted({one.owner for one in awaited}))} to finish")
-                reported = True
+                unstarted = list(self.failures.unstarted(events))
+                started = instances - {container.instance for container, _ in unstarted}
+                running = [task for task in self.failures.unfinished() if task.instance in started]
+            awaited = [task for task in running if not deploy.allows_failure(task.name, task.owner)]
+            limit_s = max(START_WITHIN_S if unstarted else 0.0, deploy.within.seconds() if awaited else 0.0)
+            if time.monotonic() - settle_start >= limit_s or backend.is_abandoned():
+                return unstarted, running
+            if awaited and not is_reported:
+                backend.report(f"waiting for {', '.join(sorted({task.owner for task in awaited}))} to finish")
+                is_reported = True
             time.sleep(_POLL_S)
 
     def _catch_up(self) -> None:
+        """Wait until every watch has delivered the changes up to now."""
         with ThreadPoolExecutor(len(self._watches)) as pool:
             list(pool.map(ObjectWatch.catch_up, self._watches))
 
@@ -129,16 +133,19 @@ class ContainerWatch:
             watch.stop()
 
     def _watch(self, kind: Kind, update: Callable[[Json, bool], None]) -> ObjectWatch:
-        changed = partial(self._serialized, update)
+        """Start watching one kind of object; ``update`` receives each change under the lock."""
+        changed = partial(self._update_under_lock, update)
         return ObjectWatch(self._namespace.cluster, kind, self._namespace.name, changed, self._ledger.gap)
 
-    def _serialized(self, update: Callable[[Json, bool], None], item: Json, is_deleted: bool) -> None:
+    def _update_under_lock(self, update: Callable[[Json, bool], None], item: Json, is_deleted: bool) -> None:
+        """Apply a change of a pod or Job. During the teardown, also keep it for finding a failed hook."""
         with self._lock:
             update(item, is_deleted)
             if self._teardown.has_begun:
                 self._hooks.update(item)
 
     def _last_output(self, pod: str, container: str, is_previous: bool) -> str:
+        """Return the last line that a container (or its previous instance) logged, or an empty string."""
         namespace = self._namespace
         try:
             log = b"".join(

@@ -23,7 +23,7 @@ class DeleteHooks:
     def has_created(self, pod: Json) -> bool:
         """Check whether a pod is a delete hook, or belongs to one."""
         owners = [self._objects.get(owner["uid"]) for owner in pod["metadata"].get("ownerReferences", ())]
-        return any(_is_delete_hook(one) for one in (pod, *owners) if one)
+        return any(_is_delete_hook(item) for item in (pod, *owners) if item)
 
     def culprit(self) -> tuple[Container, int | None]:
         """Return the container of the hook that did not succeed, and its exit code if there is one.
@@ -37,10 +37,13 @@ class DeleteHooks:
                 return Container(name, "job", uid, owner), code
         return UNINSTALL, None
 
-    def _failed_container(self, hook: str) -> tuple[str, int] | None:
+    def _failed_container(self, hook_uid: str) -> tuple[str, int] | None:
+        """Return the name and exit code of a failed container of the hook with this UID, or of its pods."""
         for uid, item in self._objects.items():
             owners = {owner["uid"] for owner in item["metadata"].get("ownerReferences", ())}
-            statuses = item.get("status", {}).get("containerStatuses", ()) if hook in {uid, *owners} else ()
+            statuses = (
+                item.get("status", {}).get("containerStatuses", ()) if hook_uid in {uid, *owners} else ()
+            )
             for status in statuses:
                 for key in ("state", "lastState"):
                     code = status.get(key, {}).get("terminated", {}).get("exitCode")

@@ -49,10 +49,10 @@ class DeployedPods(KubernetesDriver):
         self._images: dict[str, str | None] = {}
         """Node → its image after an upgrade."""
         self._versions: dict[str, str | None] = {}
-        self._absent = {name for group in network.groups if group.waits for name in group.members}
+        self._not_started = {name for group in network.groups if group.waits for name in group.members}
         self._replacing: set[str] = set()
         """Nodes whose agent awaits a replacement's result, and which must not change hosts before that."""
-        self._changing = threading.Lock()
+        self._pod_change_lock = threading.Lock()
         self._container_watch: ContainerWatch | None = None
 
     def watch_containers(self, namespace: Namespace, ledger: ContainerLedger) -> ContainerWatch:
@@ -84,7 +84,7 @@ class DeployedPods(KubernetesDriver):
         """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError."""
         namespace, result = self.installation.namespace, Replacement()
         self._images[node] = image
-        self._absent.discard(node)
+        self._not_started.discard(node)
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None:
             raise NetworkError("its pod no longer exists")
@@ -105,12 +105,12 @@ class DeployedPods(KubernetesDriver):
         group, pod = group_of(self.network, node), self._pod_of(node)
         owner = "/".join(pod.workload) if pod.workload[0] else f"Pod/{pod.name}"
         all_workloads = workloads.workloads_of(
-            [one for one in self.installation.objects if title(one) == owner]
+            [manifest for manifest in self.installation.objects if title(manifest) == owner]
         )
-        initial = (
+        initial_image = (
             str(workloads.node_container(group, all_workloads[0].template)["image"]) if all_workloads else ""
         )
-        return self._images.get(node) or initial.removesuffix(pods.HELD)
+        return self._images.get(node) or initial_image.removesuffix(pods.HELD)
 
     def _apply_image(self, node: str, pod: Json) -> None:
         """Change the image in place, which keeps the pod's address and volumes."""
@@ -118,6 +118,7 @@ class DeployedPods(KubernetesDriver):
         rollout.set_images(self.installation.namespace, pod, current, self._image_of(node) or current)
 
     def _pending_start(self, node: str) -> str:
+        """Return why the node has not started its image yet, or an empty string once it has."""
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None or pod["metadata"]["uid"] != self._pod_of(node).uid:
             return "its pod was not recreated"
@@ -137,39 +138,50 @@ class DeployedPods(KubernetesDriver):
     def _wipe(self, node: str, pod: Json) -> Replacement:
         """Delete a pod and its own claims, and recreate those that no controller recreates."""
         namespace, name = self.installation.namespace, pod["metadata"]["name"]
-        sources = {title(one): one for one in self.installation.objects}
-        owner = sources.get("/".join(pods.read(pod).workload), {}).get("spec", {})
-        renewable = [f"{one['metadata']['name']}-{name}" for one in owner.get("volumeClaimTemplates", ())]
-        renewable += [key.partition("/")[2] for key in sources if key.startswith("PersistentVolumeClaim/")]
-        claims, result = storage.plan_wipe(pod, namespace.pods(), renewable)
-        doomed = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
+        manifests = {title(manifest): manifest for manifest in self.installation.objects}
+        owner_spec = manifests.get("/".join(pods.read(pod).workload), {}).get("spec", {})
+        recreatable_claims = [
+            f"{template['metadata']['name']}-{name}"
+            for template in owner_spec.get("volumeClaimTemplates", ())
+        ]
+        recreatable_claims += [
+            key.partition("/")[2] for key in manifests if key.startswith("PersistentVolumeClaim/")
+        ]
+        claims, result = storage.plan_wipe(pod, namespace.pods(), recreatable_claims)
+        old_claims = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
         for claim in claims:
             self._cluster.delete(CLAIMS, claim, self._namespace)  # first, so that no new pod can mount it
         self._cluster.renew(name, self._namespace)
-        for kind, old in (*doomed, (PODS, pod)):
-            self._wait_until_gone(kind, old)
-            if title(old) in sources:
-                self._cluster.create(kind, sources[title(old)], self._namespace)
+        for kind, deleted in (*old_claims, (PODS, pod)):
+            self._wait_until_gone(kind, deleted)
+            if title(deleted) in manifests:
+                self._cluster.create(kind, manifests[title(deleted)], self._namespace)
         return result
 
-    def _wait_until_gone(self, kind: Kind, old: Json) -> None:
+    def _wait_until_gone(self, kind: Kind, deleted: Json) -> None:
         def pending() -> str:
-            current = self._cluster.find(kind, old["metadata"]["name"], self._namespace)
-            remains = current and current["metadata"]["uid"] == old["metadata"]["uid"]
-            return f"{title(old)} is still terminating" if remains else ""
+            """Wait until a deleted object no longer exists. A new object of the same name does not count."""
+            current = self._cluster.find(kind, deleted["metadata"]["name"], self._namespace)
+            remains = current and current["metadata"]["uid"] == deleted["metadata"]["uid"]
+            return f"{title(deleted)} is still terminating" if remains else ""
 
         self.installation.namespace.wait(pending, self._raise_if_ending)
 
     # -- KubernetesDriver hooks
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        """Yield the images of the nodes, of their pods' other containers, and of late nodes."""
         programs = list(super()._programs(reply))
         yield from programs
-        others = {one for pod in self._pods.values() for one in (*pod.init_images, *pod.images.values())}
-        helpers = (fingerprints.of_image("", *one) for one in sorted(others))
+        pod_images = {
+            image_and_digest
+            for pod in self._pods.values()
+            for image_and_digest in (*pod.init_images, *pod.images.values())
+        }
+        helpers = (fingerprints.of_image("", *image_and_digest) for image_and_digest in sorted(pod_images))
         digests = {program.sha256 for program in programs}
         yield from (helper for helper in helpers if helper.sha256 not in digests)
-        for node in sorted(self._absent):
+        for node in sorted(self._not_started):
             image = self._image_of(node)
             yield fingerprints.of_image(
                 group_of(self.network, node).name, image, self.installation.digests[image]
@@ -178,7 +190,9 @@ class DeployedPods(KubernetesDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe the node's present state, which an agent on a new host does not know."""
         described = super()._described(node)
-        if node.name in self._absent:  # its network namespace exists, so faults apply from its first packet
+        if (
+            node.name in self._not_started
+        ):  # its network namespace exists, so faults apply from its first packet
             described["find"] = {"pod": self._pods[node.name].host_uid}
         else:
             described |= {"absent": False, "find": dict(self._find(node))}
@@ -187,6 +201,7 @@ class DeployedPods(KubernetesDriver):
         )
 
     def _heard(self, event: Event) -> None:
+        """Track signals, upgrades and wipes from an agent's event, then pass the event on."""
         node = event.get("node", "")
         if event["event"] == "signalled" and self._container_watch:
             self._container_watch.failures.signalled(event["pod"], event["container"], event["id"])
@@ -205,12 +220,12 @@ class DeployedPods(KubernetesDriver):
 
     def _changed(self, name: str, pod: pods.Pod | None) -> None:
         """Release a held replacement pod with the node's image, then notify the agents."""
-        if pod and pod.is_held and not pod.leaving and name not in self._absent:
+        if pod and pod.is_held and not pod.leaving and name not in self._not_started:
             try:
                 self._apply_image(name, self._cluster.get(PODS, pod.name, self._namespace))
             except NetworkError as error:
                 self._on_event({"event": "driver_error", "text": f"{name} could not be restarted: {error}"})
-        with self._changing:
-            stays = pod is None or pod.host == self.link.host_of(name)
-            if stays or (pod and pod.containers and name not in self._replacing):
+        with self._pod_change_lock:
+            stays_on_host = pod is None or pod.host == self.link.host_of(name)
+            if stays_on_host or (pod and pod.containers and name not in self._replacing):
                 super()._changed(name, pod)

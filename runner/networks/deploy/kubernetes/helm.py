@@ -61,9 +61,9 @@ class Helm:
 
         Only errors and warnings go to ``log``, because a chart's notes often include passwords.
         """
-        context, files = self._origin.get("context"), self._origin.get("kubeconfig")
+        context, kubeconfig_files = self._origin.get("context"), self._origin.get("kubeconfig")
         env = {**_ENVIRONMENT, **(post_renderer.environment(plugins) if plugins else {})}
-        env |= {"KUBECONFIG": files} if context and files else {}
+        env |= {"KUBECONFIG": kubeconfig_files} if context and kubeconfig_files else {}
         argv = ["helm", command, *([f"--kube-context={context}"] if context else []), *arguments]
         result = run_tool(argv, within_s=self._within_s * waits, env=env, meanwhile=meanwhile)
         return self.errors.checked(f"helm {command}", result, log)
@@ -145,7 +145,7 @@ def uninstall(
         if not records:
             return ""
         # The hooks of an incomplete release would wait for objects that were never created.
-        is_deployed = any(one["metadata"]["labels"].get("status") == "deployed" for one in records)
+        is_deployed = any(record["metadata"]["labels"].get("status") == "deployed" for record in records)
         helm = Helm(within_s, namespace.cluster.origin, errors)
         options = [f"--namespace={namespace.name}", *([] if is_deployed else ["--no-hooks"])]
         options += ["--cascade=orphan"] if orphan else []

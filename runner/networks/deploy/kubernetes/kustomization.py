@@ -33,6 +33,7 @@ def bases_of(folder: Path) -> list[str]:
 
 
 def _scalars(folder: Path) -> list[str]:
+    """Return every scalar in a folder's kustomization file; any of them may be the path of a base."""
     with suppress(OSError, yaml.YAMLError):  # kubectl reports an invalid file
         if file := file_in(folder):
             events = yaml.parse(input_files.read_text(file, MAX_INVENTORY_BYTES))

@@ -38,13 +38,17 @@ class Namespace:
 
     def __init__(self, cluster: Cluster, name: str, within_s: float) -> None:
         self.cluster, self.name, self._within_s = cluster, name, within_s
-        self._saved: set[str] = set()
+        self._saved_container_ids: set[str] = set()
 
     def create(self, metadata: Json, meanwhile: Meanwhile, *, agents: str = NAMESPACE) -> None:
-        """Create the namespace with this additional metadata, and gain access. None is ever adopted."""
-        job = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
-        own = {"name": self.name, "labels": {LABEL: self.name, **job}, "annotations": {ALLOW: "true"}}
-        self.cluster.create(NAMESPACES, {"metadata": merged(metadata, own)})
+        """Create the namespace with this additional metadata, and gain access. Fail if it exists already."""
+        job_label = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
+        own_metadata = {
+            "name": self.name,
+            "labels": {LABEL: self.name, **job_label},
+            "annotations": {ALLOW: "true"},
+        }
+        self.cluster.create(NAMESPACES, {"metadata": merged(metadata, own_metadata)})
         self.wait(rbac.grant_in_trial(self.cluster, self.name, agents), meanwhile)
         pending = "the namespace has no default service account"  # pods are rejected until then
         self.wait(
@@ -59,9 +63,9 @@ class Namespace:
 
     def wait(self, pending: Callable[[], str], meanwhile: Meanwhile = nothing) -> None:
         """Poll until ``pending`` returns no text. After a timeout, its last text is the cause."""
-        until = time.monotonic() + self._within_s
+        deadline = time.monotonic() + self._within_s
         while cause := pending():
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise NetworkError(f"{cause} (timed out after {self._within_s:g}s; see 'deploy.within')")
             meanwhile()
             time.sleep(POLL_S)
@@ -93,31 +97,32 @@ class Namespace:
     def events(self, *, warnings_only: bool = False) -> list[str]:
         """Describe the namespace's events, oldest first."""
         events = sorted(
-            self.cluster.list(EVENTS, self.name)[0], key=lambda e: e["metadata"]["creationTimestamp"]
+            self.cluster.list(EVENTS, self.name)[0], key=lambda event: event["metadata"]["creationTimestamp"]
         )
         return [
-            f"{e['involvedObject'].get('kind')}/{e['involvedObject'].get('name')}: {e.get('message', '')}"
-            for e in events
-            if not warnings_only or e.get("type") == "Warning"
+            f"{event['involvedObject'].get('kind')}/{event['involvedObject'].get('name')}: "
+            f"{event.get('message', '')}"
+            for event in events
+            if not warnings_only or event.get("type") == "Warning"
         ]
 
     def save_logs(self, pod: Json, file: Path) -> None:
         """Append the output of a pod's current and previous containers to a file, once per container."""
         name, status = pod["metadata"]["name"], pod["status"]
         for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-            last = container.get("lastState", {}).get("terminated", {})
-            for previous, identity in (
-                (True, last.get("containerID")),
+            last_exit = container.get("lastState", {}).get("terminated", {})
+            for is_previous, container_id in (
+                (True, last_exit.get("containerID")),
                 (False, container.get("containerID")),
             ):
-                if not identity or identity in self._saved:
+                if not container_id or container_id in self._saved_container_ids:
                     continue
-                self._saved.add(identity)
+                self._saved_container_ids.add(container_id)
                 with file.open("ab") as stream:
                     stream.write(f"\n==> {name}/{container['name']} <==\n".encode())
                     try:
                         stream.writelines(
-                            self.cluster.log(self.name, name, container["name"], previous=previous)
+                            self.cluster.log(self.name, name, container["name"], previous=is_previous)
                         )
                     except ApiError as error:
                         stream.write(f"seatrial: {error}\n".encode())
@@ -136,16 +141,19 @@ class Namespace:
         with suppress(ApiError):  # only a shortcut: the data is discarded, so no grace period is needed
             for pod in self.pods():
                 self.cluster.delete(PODS, pod["metadata"]["name"], self.name, gracePeriodSeconds=1)
-        self.wait(self._remaining)
+        self.wait(self._termination_status)
         self.wait(
             lambda: "its agents are still running" if self.cluster.list(PODS, agents, selector)[0] else ""
         )
 
-    def _remaining(self) -> str:
+    def _termination_status(self) -> str:
+        """Describe why the namespace still exists, or return an empty string once it is gone."""
         current = self.cluster.find(NAMESPACES, self.name)
         if current is None:
             return ""
         causes = [
-            c.get("message", "") for c in current["status"].get("conditions", ()) if c["status"] == "True"
+            condition.get("message", "")
+            for condition in current["status"].get("conditions", ())
+            if condition["status"] == "True"
         ]
         return "; ".join([f"namespace '{self.name}' is still terminating", *causes])

@@ -30,11 +30,12 @@ class _Loader(yaml.SafeLoader):
     """Keeps dates, ``=`` and ``12:30`` as text, as Kubernetes does."""
 
 
-def _integer(loader: _Loader, node: Any) -> Any:
+def _construct_integer(loader: _Loader, node: Any) -> Any:
+    """Construct a YAML integer, but keep a base-60 one such as ``12:30`` as text."""
     return node.value if ":" in node.value else loader.construct_yaml_int(node)
 
 
-_Loader.add_constructor("tag:yaml.org,2002:int", _integer)
+_Loader.add_constructor("tag:yaml.org,2002:int", _construct_integer)
 for _tag in ("timestamp", "value", "binary"):
     _Loader.add_constructor(f"tag:yaml.org,2002:{_tag}", lambda loader, node: node.value)
 
@@ -73,9 +74,9 @@ def parse(text: str, source: str) -> list[Json]:
     except (yaml.YAMLError, yaml_size.TooLarge, ValueError) as error:
         raise Missing(f"{source}: invalid YAML: {error}") from None
     return [
-        one
+        manifest
         for number, document in enumerate(documents, 1)
-        for one in _flatten(_without_nulls(document), f"{source}: document {number}")
+        for manifest in _flatten(_without_nulls(document), f"{source}: document {number}")
     ]
 
 
@@ -91,21 +92,24 @@ def _without_nulls(value: Any) -> Any:
     return [_without_nulls(inner) for inner in value] if isinstance(value, list) else value
 
 
-def _flatten(document: Any, where: str) -> Iterator[Json]:
+def _flatten(document: Any, position: str) -> Iterator[Json]:
+    """Yield the Kubernetes objects in a document, which may be a list of them. Raises Missing."""
     match document:
         case None | {"Pulled": _, "Digest": _}:  # Helm prints these lines for a chart from a registry
             pass
         case {"items": list(items)}:
             for item in items:
-                yield from _flatten(item, where)
+                yield from _flatten(item, position)
         case {"apiVersion": str(), "kind": str(), "metadata": {"name": str()} | {"generateName": str()}}:
             yield document
         case _:
-            raise Missing(f"{where} is not a Kubernetes object: it needs apiVersion, kind and metadata.name")
+            raise Missing(
+                f"{position} is not a Kubernetes object: it needs apiVersion, kind and metadata.name"
+            )
 
 
 def title(one: Json) -> str:
-    """Return ``Kind/name``."""
+    """Return ``Kind/name`` for the Kubernetes object ``one``."""
     return f"{one['kind']}/{one['metadata'].get('name') or one['metadata']['generateName']}"
 
 
@@ -115,7 +119,10 @@ def group_and_kind(api_version: str, kind: str) -> tuple[str, str]:
 
 
 def with_namespace(one: Json, old: str, new: str) -> Json:
-    """Replace a hard-coded namespace in ``namespace`` fields, in service DNS names and as an object."""
+    """Return a copy of the Kubernetes object ``one`` with the namespace ``old`` replaced by ``new``.
+
+    This covers ``namespace`` fields, service DNS names, and the name of the Namespace object itself.
+    """
 
     def rewrite(value: Any, key: str = "") -> Any:
         if isinstance(value, dict):
@@ -124,17 +131,17 @@ def with_namespace(one: Json, old: str, new: str) -> Json:
             return [rewrite(inner) for inner in value]
         if (key, value) == ("namespace", old):
             return new
-        has_name = isinstance(value, str) and f".{old}.svc" in value
-        return value.replace(f".{old}.svc", f".{new}.svc") if has_name else value
+        has_dns_name = isinstance(value, str) and f".{old}.svc" in value
+        return value.replace(f".{old}.svc", f".{new}.svc") if has_dns_name else value
 
-    moved: Json = rewrite(one)
+    rewritten: Json = rewrite(one)
     if title(one) == f"Namespace/{old}":
-        moved["metadata"]["name"] = new
-    return moved
+        rewritten["metadata"]["name"] = new
+    return rewritten
 
 
 def free_node_ports(one: Json) -> None:
-    """Let the cluster choose a Service's node ports, because fixed ones would collide between trials."""
+    """Remove fixed node ports if the object ``one`` is a Service, because trials would collide on them."""
     match one:
         case {"kind": "Service", "spec": {"ports": list(ports)}}:
             for port in (port for port in ports if isinstance(port, dict)):
@@ -143,64 +150,73 @@ def free_node_ports(one: Json) -> None:
 
 def require_confined(objects: Sequence[Json], namespace: str) -> None:
     """Raise Missing for an object that names another namespace, or has a common cluster-scoped kind."""
-    for one in objects:
-        if one["kind"] in CLUSTER_SCOPED:
-            raise _cluster_scoped(one)
-        named = one["metadata"].get("name" if one["kind"] == "Namespace" else "namespace")
-        if named and named != namespace:
+    for manifest in objects:
+        if manifest["kind"] in CLUSTER_SCOPED:
+            raise _cluster_scoped_error(manifest)
+        declared_namespace = manifest["metadata"].get(
+            "name" if manifest["kind"] == "Namespace" else "namespace"
+        )
+        if declared_namespace and declared_namespace != namespace:
             raise Missing(
-                f"{title(one)} has the fixed namespace '{named}', but each trial gets its own: "
-                f"remove it, or add 'replace_namespace: {named}' to 'deploy'"
+                f"{title(manifest)} has the fixed namespace '{declared_namespace}', but each trial gets "
+                f"its own: remove it, or add 'replace_namespace: {declared_namespace}' to 'deploy'"
             )
 
 
 def require_namespaced(objects: Sequence[Json], namespaced: Mapping[tuple[str, str], bool]) -> None:
     """Raise Missing unless the cluster reports each object's type as namespaced."""
-    for one in objects:
-        scope = namespaced.get(group_and_kind(one["apiVersion"], one["kind"]))
-        if scope is None:
+    for manifest in objects:
+        is_namespaced = namespaced.get(group_and_kind(manifest["apiVersion"], manifest["kind"]))
+        if is_namespaced is None:
             raise Missing(
-                f"{title(one)}: the cluster has no such kind in {one['apiVersion']}: "
-                f"install its CRD, or add 'skip: [{one['kind']}]' to 'deploy'"
+                f"{title(manifest)}: the cluster has no such kind in {manifest['apiVersion']}: "
+                f"install its CRD, or add 'skip: [{manifest['kind']}]' to 'deploy'"
             )
-        if not scope:
-            raise _cluster_scoped(one)
+        if not is_namespaced:
+            raise _cluster_scoped_error(manifest)
 
 
-def _cluster_scoped(one: Json) -> Missing:
+def _cluster_scoped_error(manifest: Json) -> Missing:
     return Missing(
-        f"{title(one)} is cluster-scoped, so trials would share it with each other and with other users: "
-        f"install it once yourself, and add 'skip: [{one['kind']}]' to 'deploy'"
+        f"{title(manifest)} is cluster-scoped, so trials would share it with each other and with other "
+        f"users: install it once yourself, and add 'skip: [{manifest['kind']}]' to 'deploy'"
     )
 
 
 def hooks_of(one: Json) -> Collection[str]:
-    """Return the Helm events at which an object is created; none for an ordinary object."""
+    """Return the Helm events at which the Kubernetes object ``one`` is created; none if it is not a hook."""
     annotations = one["metadata"].get("annotations")
     events = annotations.get(HOOK, "") if isinstance(annotations, dict) else ""
     return str(events).lower().replace(",", " ").split()
 
 
 def is_installed(one: Json) -> bool:
-    """Return whether an installation creates the object, unlike a test or an upgrade hook."""
+    """Return whether an installation creates the Kubernetes object ``one``, unlike a test or upgrade hook."""
     return not hooks_of(one) or any(event.endswith("-install") for event in hooks_of(one))
 
 
 def is_delete_hook(one: Json) -> bool:
-    """Return whether Helm creates the object only when it uninstalls the release."""
+    """Return whether Helm creates the Kubernetes object ``one`` only when it uninstalls the release."""
     return not is_installed(one) and any(event.endswith("-delete") for event in hooks_of(one))
 
 
 def stages(objects: Sequence[Json]) -> list[list[Json]]:
     """Group plain manifests in creation order. Those that came from a chart may have hook annotations."""
 
-    def hooks(event: str) -> list[list[Json]]:
-        return [[one] for one in sorted((o for o in objects if event in hooks_of(o)), key=_hook_order)]
+    def hook_stages(event: str) -> list[list[Json]]:
+        return [
+            [manifest]
+            for manifest in sorted((item for item in objects if event in hooks_of(item)), key=_hook_order)
+        ]
 
-    ordinary = sorted((one for one in objects if not hooks_of(one)), key=lambda o: o["kind"] in _RUN_PODS)
-    return [*hooks("pre-install"), ordinary, *hooks("post-install")]
+    ordinary = sorted(
+        (manifest for manifest in objects if not hooks_of(manifest)),
+        key=lambda item: item["kind"] in _RUN_PODS,
+    )
+    return [*hook_stages("pre-install"), ordinary, *hook_stages("post-install")]
 
 
-def _hook_order(one: Json) -> tuple[int, bool, str]:
-    weight = str(one["metadata"]["annotations"].get(HOOK_WEIGHT, ""))
-    return int(weight) if re.fullmatch(r"[+-]?\d{1,9}", weight) else 0, one["kind"] in _RUN_PODS, title(one)
+def _hook_order(hook: Json) -> tuple[int, bool, str]:
+    """Return the sort key of a hook: by weight, then objects that run pods last, then by kind and name."""
+    weight = str(hook["metadata"]["annotations"].get(HOOK_WEIGHT, ""))
+    return int(weight) if re.fullmatch(r"[+-]?\d{1,9}", weight) else 0, hook["kind"] in _RUN_PODS, title(hook)

@@ -58,10 +58,11 @@ def serving(plugins: Path, edit: Callable[[str], str]) -> Iterator[Meanwhile]:
 
 
 def _respond(listener: socket.socket, edit: Callable[[str], str]) -> None:
+    """Serve the plug-in if it has connected: read the rendered objects, and send back the edited ones."""
     try:
-        link, _ = listener.accept()
+        connection, _ = listener.accept()
     except BlockingIOError:
         return
-    link.settimeout(_TIMEOUT_S)
-    with link, link.makefile("rb") as request:
-        link.sendall(edit(request.read().decode(errors="replace")).encode())
+    connection.settimeout(_TIMEOUT_S)
+    with connection, connection.makefile("rb") as request:
+        connection.sendall(edit(request.read().decode(errors="replace")).encode())

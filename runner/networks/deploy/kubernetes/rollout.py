@@ -45,43 +45,46 @@ class Rollout:
         The function releases held pods, for which a hook may wait, and saves the output of finished pods
         before a deletion policy removes them.
         """
-        namespace, due = self._namespace, 0.0
+        namespace, next_poll_at = self._namespace, 0.0
         since = namespace.resource_version(PODS)
         failures: dict[str, str] = {}
 
         def tick() -> None:
-            nonlocal due
+            nonlocal next_poll_at
             self._meanwhile()
-            if time.monotonic() < due:
+            if time.monotonic() < next_poll_at:
                 return
-            self._report_first(self._poll())
-            for item in (item for item in self._pods if _phase(item) in pods.TERMINAL_PHASES):
-                namespace.save_logs(item, logs / f"{item['metadata']['name']}.log")
-                if _phase(item) == "Failed" and item["metadata"]["uid"] not in failures:
-                    failures[item["metadata"]["uid"]] = explain(namespace, item)
-            due = time.monotonic() + POLL_S
+            self._report_first_cause(self._poll())
+            for pod in (pod for pod in self._pods if _phase(pod) in pods.TERMINAL_PHASES):
+                namespace.save_logs(pod, logs / f"{pod['metadata']['name']}.log")
+                if _phase(pod) == "Failed" and pod["metadata"]["uid"] not in failures:
+                    failures[pod["metadata"]["uid"]] = explain(namespace, pod)
+            next_poll_at = time.monotonic() + POLL_S
 
-        with self._typed_cause():
+        with self._marking_node_crashes():
             try:
                 yield tick
             except Missing as error:
                 self._pods = namespace.changed_since(PODS, since)
-                blocked = [item for item in self._pods if _phase(item) != "Succeeded" and obstacle(item)]
-                causes = [failures.get(p["metadata"]["uid"]) or explain(namespace, p) for p in blocked[-1:]]
+                blocked = [pod for pod in self._pods if _phase(pod) != "Succeeded" and obstacle(pod)]
+                causes = [
+                    failures.get(blocked_pod["metadata"]["uid"]) or explain(namespace, blocked_pod)
+                    for blocked_pod in blocked[-1:]
+                ]
                 raise NetworkError("; ".join([str(error), *(causes or self._warnings()[-1:])])) from None
 
     def wait_for_nodes(self, *, ready: bool) -> None:
         """Wait until all nodes run, or until they pass their readiness probes if ``ready``."""
 
-        def pending(items: list[Json]) -> str:
-            by_name = {item["metadata"]["name"]: item for item in items}
-            all_pods = [pods.read(item) for item in items]
+        def pending(pod_objects: list[Json]) -> str:
+            objects_by_name = {item["metadata"]["name"]: item for item in pod_objects}
+            all_pods = [pods.read(item) for item in pod_objects]
             for group in self._groups:
                 nodes = pods.nodes_of(pods.matching(all_pods, group.find))
                 for node in group.members:
                     if node not in nodes:
                         return f"the pod of {node} was not created"
-                    if not self._has_started(by_name[nodes[node].name], group, ready=ready):
+                    if not self._has_started(objects_by_name[nodes[node].name], group, ready=ready):
                         return f"pod {nodes[node].name} is not {'ready' if ready else 'running'}"
             return ""
 
@@ -92,23 +95,29 @@ class Rollout:
         namespace, resource = self._namespace, JOBS if kind == "Job" else PODS
 
         def pending(items: list[Json]) -> str:
-            present = namespace.cluster.find(resource, name, namespace.name)
+            current = namespace.cluster.find(resource, name, namespace.name)
             # ttlSecondsAfterFinished deletes failed Jobs too.
-            past = namespace.changed_since(resource, since) if since and not present else []
-            found = present or next((one for one in past if one["metadata"]["name"] == name), {})
-            status = found.get("status", {})
+            changed_objects = namespace.changed_since(resource, since) if since and not current else []
+            latest = current or next(
+                (item for item in changed_objects if item["metadata"]["name"] == name), {}
+            )
+            status = latest.get("status", {})
             states = {
                 status.get("phase"),
-                *(c["type"] for c in status.get("conditions", ()) if c["status"] == "True"),
+                *(
+                    condition["type"]
+                    for condition in status.get("conditions", ())
+                    if condition["status"] == "True"
+                ),
             }
             if "Failed" in states:
                 own_pods = [item for item in items if pods.read(item).workload == (kind, name)]
                 raise NetworkError(
-                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, p) for p in own_pods[:1])])
+                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, pod) for pod in own_pods[:1])])
                 )
             if states & {"Complete", "Succeeded"}:
                 return ""
-            if not present:
+            if not current:
                 raise NetworkError(f"{kind}/{name} was deleted before it was seen to complete")
             return f"{kind}/{name} has not completed"
 
@@ -117,12 +126,12 @@ class Rollout:
     def pull(self, image: str, template: Json, container: Json) -> str:
         """Pull an image with a node's settings, in a pod that runs nothing; return the image's digest."""
         cluster, namespace = self._namespace.cluster, self._namespace.name
-        probe: Json = {
+        pull_container: Json = {
             key: container[key] for key in ("imagePullPolicy", "securityContext") if key in container
         }
-        probe |= {"name": "pull", "image": image, "command": ["/seatrial-only-pulls-this-image"]}
+        pull_container |= {"name": "pull", "image": image, "command": ["/seatrial-only-pulls-this-image"]}
         spec = {key: template["spec"][key] for key in _PULL_SETTINGS if key in template["spec"]}
-        spec |= {"restartPolicy": "Never", "containers": [probe]}
+        spec |= {"restartPolicy": "Never", "containers": [pull_container]}
         pod = cluster.create(PODS, {"metadata": {"generateName": PULL_POD_PREFIX}, "spec": spec}, namespace)
 
         def pending() -> str:
@@ -135,27 +144,30 @@ class Rollout:
 
     def _wait(self, pending: Callable[[list[Json]], str]) -> None:
         def poll() -> str:
+            """Poll the pods until ``pending`` no longer describes anything to wait for."""
             causes = self._poll()
             if not (waiting := pending(self._pods)):
                 return ""
-            self._report_first(causes)
+            self._report_first_cause(causes)
             return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
 
-        with self._typed_cause():
+        with self._marking_node_crashes():
             self._namespace.wait(poll, self._meanwhile)
 
     def _poll(self) -> list[str]:
-        """Read and tend the pods; return their temporary obstacles."""
+        """Fetch the pods, release those that may start, and return their temporary obstacles."""
         self._pods = self._namespace.pods()
-        return list(filter(None, map(self._tend, self._pods)))
+        return list(filter(None, map(self._release_and_check, self._pods)))
 
-    def _report_first(self, causes: Sequence[str]) -> None:
+    def _report_first_cause(self, causes: Sequence[str]) -> None:
+        """Report the first cause of waiting, unless it has been reported before."""
         if causes and causes[0] not in self._reported:
             self._reported.add(causes[0])
             self._report(f"waiting for {causes[0]}")
 
     @contextmanager
-    def _typed_cause(self) -> Iterator[None]:
+    def _marking_node_crashes(self) -> Iterator[None]:
+        """Give a NetworkError from the block the cause ``node_exited`` if a node's container has crashed."""
         try:
             yield
         except NetworkError as error:
@@ -174,10 +186,12 @@ class Rollout:
         events = self._namespace.events(warnings_only=True)
         return [text for text in events if pods.HELD not in text and "InvalidImageName" not in text]
 
-    def _tend(self, item: Json) -> str:
-        """Release a held pod unless its node starts late, and check it."""
+    def _release_and_check(self, item: Json) -> str:
+        """Release a held pod unless its node starts late; return its temporary obstacle, if any."""
         pod = pods.read(item)
-        if pod.is_held and not any(g.waits and pods.matching([pod], g.find) for g in self._groups):
+        if pod.is_held and not any(
+            group.waits and pods.matching([pod], group.find) for group in self._groups
+        ):
             set_images(self._namespace, item)
         is_job = pod.workload[0] == "Job"  # a Job retries failed pods
         if _phase(item) == "Succeeded" or (is_job and pod.leaving):
@@ -187,12 +201,20 @@ class Rollout:
         return check(self._namespace, item, allow_crashes=is_job or is_allowed)
 
     def _has_started(self, item: Json, group: Group, *, ready: bool) -> bool:
+        """Return whether a pod's required containers run (and are ready, with ``ready``).
+
+        The pod of a node that starts late only needs an address.
+        """
         pod = pods.read(item)
         if group.waits:
             return bool(pod.addresses)
         statuses = item["status"].get("containerStatuses", ())
-        needed = [c for c in statuses if not self._may_fail(c["name"], pod.workload_name)] or statuses
-        return bool(needed) and all("running" in c["state"] and (c["ready"] or not ready) for c in needed)
+        required = [
+            status for status in statuses if not self._may_fail(status["name"], pod.workload_name)
+        ] or statuses
+        return bool(required) and all(
+            "running" in status["state"] and (status["ready"] or not ready) for status in required
+        )
 
 
 def _phase(item: Json) -> str:
@@ -200,7 +222,7 @@ def _phase(item: Json) -> str:
 
 
 def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") -> None:
-    """Release a pod's containers, and give the image ``new`` to those that have ``old``."""
+    """Let a pod start by removing ``pods.HELD`` from its images; replace the image ``old`` by ``new``."""
     spec: Json = {}
     for key in ("initContainers", "containers"):
         for container in pod["spec"].get(key, ()):

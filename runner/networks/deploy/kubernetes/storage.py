@@ -17,27 +17,31 @@ def plan_wipe(
     """Return the claims to delete with the pod, and the evidence that this will give.
 
     ``renewable`` lists the claims that can be created again.
+
+    ``everyone`` lists all pods of the namespace.
     """
-    others = [
+    other_pods = [
         other
         for other in everyone
         if other["metadata"]["name"] != pod["metadata"]["name"]
         and other["status"].get("phase") not in TERMINAL_PHASES
     ]
-    shared = {_claim(volume) for other in others for volume in other["spec"].get("volumes", ())}
+    shared_claims = {_claim(volume) for other in other_pods for volume in other["spec"].get("volumes", ())}
     mounts = [mount for container in pod["spec"]["containers"] for mount in container.get("volumeMounts", ())]
-    read_only = {m["name"] for m in mounts} - {m["name"] for m in mounts if not m.get("readOnly")}
-    claims, kept = [], []
+    read_only = {mount["name"] for mount in mounts} - {
+        mount["name"] for mount in mounts if not mount.get("readOnly")
+    }
+    claims, surviving = [], []
     for volume in pod["spec"].get("volumes", ()):
         if volume["name"] in read_only or volume.keys() & _NOT_PERSISTENT:
             continue
-        if (claim := _claim(volume)) in renewable and claim not in shared:
+        if (claim := _claim(volume)) in renewable and claim not in shared_claims:
             claims.append(claim)
         else:
             kind = "shared or external claim" if claim else min(volume.keys() - {"name"})
-            kept.append(f"'{volume['name']}' ({kind})")
-    if kept:
-        return claims, Replacement(None, f"data may remain in the volume {', '.join(kept)}")
+            surviving.append(f"'{volume['name']}' ({kind})")
+    if surviving:
+        return claims, Replacement(None, f"data may remain in the volume {', '.join(surviving)}")
     return claims, Replacement(True, " and the claim ".join(["deleted the pod", *claims]))
 
 

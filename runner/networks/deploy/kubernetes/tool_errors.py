@@ -33,9 +33,9 @@ class ToolErrors:
 
     def hide_secrets(self, objects: Sequence[Json]) -> None:
         """Mask the contents of the Secrets among these objects, but no object's name or image."""
-        self._public |= {str((one.get("metadata") or {}).get("name")) for one in objects}
+        self._public |= {str((manifest.get("metadata") or {}).get("name")) for manifest in objects}
         self._public |= {container["image"] for container in _containers(list(objects))}
-        for secret in (one for one in objects if one["kind"] == "Secret"):
+        for secret in (manifest for manifest in objects if manifest["kind"] == "Secret"):
             self.hide([secret.get("data"), secret.get("stringData")])
             for encoded in _strings(secret.get("data")):
                 with suppress(binascii.Error, ValueError):
@@ -62,6 +62,7 @@ class ToolErrors:
 
 
 def _containers(value: Any) -> Iterator[Json]:
+    """Yield the container specs nested anywhere in a value, except inside Secrets."""
     if isinstance(value, dict) and "name" in value and isinstance(value.get("image"), str):
         yield value
     elif isinstance(value, dict | list) and not (isinstance(value, dict) and value.get("kind") == "Secret"):
@@ -70,6 +71,7 @@ def _containers(value: Any) -> Iterator[Json]:
 
 
 def _strings(value: Any) -> Iterator[str]:
+    """Yield the strings in nested mappings and lists."""
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list):

@@ -28,42 +28,52 @@ class Workload(NamedTuple):
 def workloads_of(objects: Sequence[Json]) -> list[Workload]:
     """Return the objects whose pods are predictable. Raises Missing for a malformed one."""
     workloads = []
-    for one in objects:
-        if one["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(one):
+    for manifest in objects:
+        if manifest["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(manifest):
             try:
-                template = one if one["kind"] == "Pod" else one["spec"]["template"]
-                if one["kind"] != "Pod":  # ``node_container`` needs the workload's name
+                template = manifest if manifest["kind"] == "Pod" else manifest["spec"]["template"]
+                if manifest["kind"] != "Pod":  # ``node_container`` needs the workload's name
                     template = {
                         **template,
-                        "metadata": {**template.get("metadata", {}), "name": one["metadata"]["name"]},
+                        "metadata": {**template.get("metadata", {}), "name": manifest["metadata"]["name"]},
                     }
-                workloads.append(Workload(one, template, list(_pods(one, template))))
-                unresolved = [c["image"] for c in pods.containers_of(template) if "$" in c["image"]]
+                workloads.append(Workload(manifest, template, list(_pods(manifest, template))))
+                unresolved = [
+                    container["image"]
+                    for container in pods.containers_of(template)
+                    if "$" in container["image"]
+                ]
             except (KeyError, TypeError, AttributeError) as error:
                 detail = (
                     f"{error} is missing" if isinstance(error, KeyError) else "a field has the wrong type"
                 )
-                raise Missing(f"{title(one)} is malformed: {detail}") from None
+                raise Missing(f"{title(manifest)} is malformed: {detail}") from None
             for image in unresolved:
-                raise Missing(f"{title(one)} has the image '{image}': write ${{NAME}}, and set it in 'env'")
+                raise Missing(
+                    f"{title(manifest)} has the image '{image}': write ${{NAME}}, and set it in 'env'"
+                )
     return workloads
 
 
-def _pods(one: Json, template: Json) -> Iterator[pods.Pod]:
-    kind, name, count = one["kind"], one["metadata"]["name"], one["spec"].get("replicas", 1)
+def _pods(manifest: Json, template: Json) -> Iterator[pods.Pod]:
+    """Yield the pods that a StatefulSet, Deployment or Pod will have. Raises Missing."""
+    kind, name, count = manifest["kind"], manifest["metadata"]["name"], manifest["spec"].get("replicas", 1)
     if not isinstance(count, int) or not 0 <= count <= MAX_NODES:
-        raise Missing(f"{title(one)} has '{count}' replicas: expected a number from 0 to {MAX_NODES}")
-    first = one["spec"].get("ordinals", {}).get("start", 0)
+        raise Missing(f"{title(manifest)} has '{count}' replicas: expected a number from 0 to {MAX_NODES}")
+    first_ordinal = manifest["spec"].get("ordinals", {}).get("start", 0)
     owners = [] if kind == "Pod" else [{"kind": kind, "name": name, "controller": True}]
     metadata = template.get("metadata", {})
-    for ordinal in range(first, first + count):
+    for ordinal in range(first_ordinal, first_ordinal + count):
         pod_name = name if kind == "Pod" else f"{name}-{ordinal}"
-        marks = {k: {a: str(b) for a, b in metadata.get(k, {}).items()} for k in ("labels", "annotations")}
+        labels_and_annotations = {
+            section: {key: str(value) for key, value in metadata.get(section, {}).items()}
+            for section in ("labels", "annotations")
+        }
         if kind == "StatefulSet":
-            marks["labels"]["statefulset.kubernetes.io/pod-name"] = pod_name
-            marks["labels"]["apps.kubernetes.io/pod-index"] = str(ordinal)
+            labels_and_annotations["labels"]["statefulset.kubernetes.io/pod-name"] = pod_name
+            labels_and_annotations["labels"]["apps.kubernetes.io/pod-index"] = str(ordinal)
         identity = {"name": pod_name, "uid": pod_name, "creationTimestamp": "", "ownerReferences": owners}
-        yield pods.read({"metadata": {**marks, **identity}, "spec": template["spec"]})
+        yield pods.read({"metadata": {**labels_and_annotations, **identity}, "spec": template["spec"]})
 
 
 def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[str, tuple[NodeInfo, ...]]:
@@ -72,11 +82,17 @@ def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[s
     predicted = {}
     for group in groups:
         nodes = [
-            discovered_node(group, name, labels=p.labels, annotations=p.annotations, comes_back=p.comes_back)
-            for name, p in pods.nodes_of(pods.matching(all_pods, group.find)).items()
+            discovered_node(
+                group,
+                name,
+                labels=node_pod.labels,
+                annotations=node_pod.annotations,
+                comes_back=node_pod.comes_back,
+            )
+            for name, node_pod in pods.nodes_of(pods.matching(all_pods, group.find)).items()
         ]
         if not nodes:
-            available = join_names([title(w.source) for w in workloads]) or "the manifests"
+            available = join_names([title(candidate.source) for candidate in workloads]) or "the manifests"
             raise Missing(
                 f"'find' matches no pod of {available}; "
                 "if an operator or a DaemonSet creates the pods, list the nodes in 'names'",
@@ -102,7 +118,9 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
         if not group_workloads:
             text = "'waits' and 'versions' need a StatefulSet, Deployment or Pod in the manifests"
             raise Missing(text, group=group.name)
-        for container in (c for workload in group_workloads for c in pods.containers_of(workload.template)):
+        for container in (
+            spec for workload in group_workloads for spec in pods.containers_of(workload.template)
+        ):
             image = container["image"].removesuffix(pods.HELD)
             # Kubernetes derives the default from the tag, which the suffix hides.
             is_latest = image.endswith(":latest") or ":" not in image.rpartition("/")[2]
@@ -112,7 +130,7 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
 
 def node_container(group: Group, pod: Json) -> Json:
     """Return a node's container: the identified one, or else the first. Raises Missing."""
-    containers: dict[str, Json] = {c["name"]: c for c in pod["spec"]["containers"]}
+    containers: dict[str, Json] = {container["name"]: container for container in pod["spec"]["containers"]}
     metadata = {"name": "", "uid": "", "creationTimestamp": "", **pod.get("metadata", {})}
     name = identify(group, pods.read({**pod, "metadata": metadata})) or next(iter(containers))
     if name not in containers:
