@@ -160,7 +160,7 @@ class FoundDriver(abc.ABC):
 
     def close(self) -> list[str]:
         """Heal and disconnect. For an unreachable agent, check its undo records instead."""
-        transports, self._reached = self._joined_transports, {}
+        transports, self._reached = self._reached, {}
         if not transports:
             return []
         heal_deadline = time.monotonic() + self._lease_s + HEALED_WITHIN_S

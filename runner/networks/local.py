@@ -56,7 +56,7 @@ class LocalDriver:
         self._agent: subprocess.Popen[bytes] | None = None
         self._state: Path | None = None
         """The directory of undo records for changes that would outlive the agent."""
-        self._setting_up: SetupRunner
+        self._setup_runner: SetupRunner
         self._neighbours: Mapping[str, Sequence[str]] = {}
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
@@ -83,8 +83,8 @@ class LocalDriver:
         os.close(to_agent[0])
         os.close(from_agent[1])
 
-        def connect(take: OnEvent) -> AgentLink:
-            link = AgentLink(from_agent[0], to_agent[1], take)
+        def connect(event_callback: OnEvent) -> AgentLink:
+            link = AgentLink(from_agent[0], to_agent[1], event_callback)
             try:
                 link.handshake()
             except LinkError:
@@ -93,11 +93,11 @@ class LocalDriver:
             return link
 
         self.link = Fleet(on_event)
-        self.link.place({n.name: HOST for n in self.nodes})
+        self.link.place({node.name: HOST for node in self.nodes})
         try:
             self.link.join(HOST, connect)
             addresses = self.link.request(
-                "create", nodes=[self._described(n, []) for n in self.nodes], within_s=60
+                "create", nodes=[self._described(node, []) for node in self.nodes], within_s=60
             )["addresses"]
         except LinkError as error:
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -106,11 +106,11 @@ class LocalDriver:
             raise NetworkError(
                 log_lines[-1] if log_lines else f"cannot create the local network: {error}"
             ) from None
-        self.nodes = tuple(replace(n, address=addresses[n.name]) for n in self.nodes)
+        self.nodes = tuple(replace(node, address=addresses[node.name]) for node in self.nodes)
         home = self._run / ".home"  # for set-up commands that belong to no node
         if self.network.setup:
             home.mkdir(exist_ok=True)
-        self._setting_up = SetupRunner(
+        self._setup_runner = SetupRunner(
             self.network,
             base=self._base,
             run=self._run,
@@ -130,17 +130,19 @@ class LocalDriver:
             for name in group.members:
                 (self._run / "data" / name).mkdir(exist_ok=True)
         try:
-            self._setting_up.before_start(meanwhile)
-            self._setting_up.snapshot_data(report, meanwhile)
+            self._setup_runner.before_start(meanwhile)
+            self._setup_runner.snapshot_data(report, meanwhile)
             self._start_spawner()
             self.link.request(
-                "describe", nodes=[self._described(n, self._argv(n)) for n in self.nodes], within_s=60
+                "describe",
+                nodes=[self._described(node, self._argv(node)) for node in self.nodes],
+                within_s=60,
             )
             for group in self.network.groups:
                 if not group.waits:
                     self._start_group(group, report)
             fingerprints.emit_programs(self._programs(), self._on_event)
-            self._setting_up.after_start(report, meanwhile)
+            self._setup_runner.after_start(report, meanwhile)
         except (command_variables.UnknownVariable, ChoiceError) as error:
             raise NetworkError(str(error)) from None
         except LinkError as error:
@@ -149,17 +151,17 @@ class LocalDriver:
     def set_up_again(self, name: str) -> None:
         """Run the ``after: start`` steps that target this node."""
         try:
-            self._setting_up.rerun_for(name)
+            self._setup_runner.rerun_for(name)
         except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
 
     def close(self) -> list[str]:
         """Heal, terminate every process, and wait for the agent to exit."""
-        left: list[str] = []
+        leftovers: list[str] = []
         if self._agent is None:
-            return left
+            return leftovers
         with contextlib.suppress(LinkError):  # the agent's exit also cleans up, and is checked below
-            left += self.link.request("bye", within_s=EXIT_WITHIN_S)["left"]
+            leftovers += self.link.request("bye", within_s=EXIT_WITHIN_S)["left"]
         self.link.close()
         try:
             self._agent.wait(EXIT_WITHIN_S)
@@ -167,14 +169,14 @@ class LocalDriver:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._agent.pid, signal.SIGKILL)
             self._agent.wait()
-            left.append("the agent did not exit in time and had to be killed")
+            leftovers.append("the agent did not exit in time and had to be killed")
         self._agent = None
         if self._state is not None:
-            left += [
+            leftovers += [
                 f"{text}: run 'seatrial heal' to retry the cleanup"
                 for text in state_directories.heal_and_remove(self._state)
             ]
-        return left
+        return leftovers
 
     @property
     def agent_pid(self) -> int:
@@ -192,15 +194,17 @@ class LocalDriver:
 
         A node's volume is mounted only in the mount namespace of the agent's PID 1, its only child.
         """
-        if self._agent is None or not any(path.is_relative_to(self.data_of(n)) for n in self.network.disks):
+        if self._agent is None or not any(
+            path.is_relative_to(self.data_of(node)) for node in self.network.disks
+        ):
             return path
         pid = self._agent.pid
-        init = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-        return Path(f"/proc/{init[0]}/root{path}") if init else path
+        child_pids = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        return Path(f"/proc/{child_pids[0]}/root{path}") if child_pids else path
 
     def saved(self, name: str) -> Mapping[str, str]:
         """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""
-        return self._setting_up.saved(name)
+        return self._setup_runner.saved(name)
 
     def log_of(self, name: str) -> Path:
         """Return the file that receives a node's stdout and stderr."""
@@ -226,17 +230,19 @@ class LocalDriver:
 
         Pass ``early`` during set-up, when ``lists`` may refer to values that have not been saved yet.
         """
-        by_group = {name: g for g in self.network.groups for name in g.members}
+        group_by_node = {
+            name: node_group for node_group in self.network.groups for name in node_group.members
+        }
         run = str(self._run)
         all_nodes = {
-            n.name: command_variables.node_variables(
-                n,
+            node.name: command_variables.node_variables(
+                node,
                 run=run,
-                data=str(self.data_of(n.name)),
-                ports=by_group[n.name].ports,
-                saved=self._setting_up.saved(n.name),
+                data=str(self.data_of(node.name)),
+                ports=group_by_node[node.name].ports,
+                saved=self._setup_runner.saved(node.name),
             )
-            for n in self.nodes
+            for node in self.nodes
         }
         for group in self.network.groups:
             try:
@@ -248,10 +254,10 @@ class LocalDriver:
             for name in group.members:
                 all_nodes[name] |= lists
         if self.network.topology is not None:
-            each = self.network.topology.each
+            item_template = self.network.topology.each
             try:
                 for name, text in command_variables.expand_neighbours(
-                    each, self._neighbours, all_nodes
+                    item_template, self._neighbours, all_nodes
                 ).items():
                     all_nodes[name][topology.VARIABLE] = text
             except command_variables.UnknownVariable:
@@ -262,27 +268,29 @@ class LocalDriver:
             for name in (
                 group.members if any(map(command_variables.differs_by_node, group.lists.values())) else ()
             ):
-                own: Any = command_variables.NodeLists(group, name, all_nodes, self._select)
-                variables[name] = ChainMap(own, all_nodes[name])
+                node_lists: Any = command_variables.NodeLists(group, name, all_nodes, self._select)
+                variables[name] = ChainMap(node_lists, all_nodes[name])
         return variables
 
     def _argv(self, node: NodeInfo) -> list[str]:
+        """Return a node's command, with its variables expanded."""
         group = group_of(self.network, node.name)
         all_nodes = self._variables()
         return command_variables.substitute_all(group.run, all_nodes[node.name], all_nodes)
 
-    def _described(self, node: NodeInfo, words: Sequence[str]) -> dict[str, Any]:
+    def _described(self, node: NodeInfo, argv: Sequence[str]) -> dict[str, Any]:
+        """Describe a node for the agent. ``argv`` is its command, or empty while it is not yet known."""
         group = group_of(self.network, node.name)
         env: dict[str, str] = {}
         if node.address:
             all_nodes = self._variables()
             env = {
-                k: command_variables.substitute(v, all_nodes[node.name], all_nodes)
-                for k, v in group.env.items()
+                variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
+                for variable, value in group.env.items()
             }
         return {
             "name": node.name,
-            "run": list(words),
+            "run": list(argv),
             "env": {**_base_environment(), "HOME": str(self.data_of(node.name)), **env},
             "cwd": str(self._base.resolve()),
             "log": str(self.log_of(node.name)),
@@ -290,21 +298,23 @@ class LocalDriver:
             "restarts": group.restarts,
             "ports": dict(group.known_ports),
             "spawner": "devnet" if group.use == "devnet" else None,
-            "files": self._files(node, group) if words else {},
+            "files": self._expanded_files(node, group) if argv else {},
             "config": self._devnet_config(node, group) if group.use == "devnet" and node.address else {},
-            "disk": self._disk(node.name),
+            "disk": self._disk_spec(node.name),
             "intercept": node.name in self.network.intercepted,
-            "kept": self._setting_up.kept.get(node.name) if words else None,
+            "kept": self._setup_runner.kept.get(node.name) if argv else None,
             "version": group.version,
-            "versions": self._versions(node, group) if node.address else {v: {} for v in group.versions},
+            "versions": self._version_overrides(node, group)
+            if node.address
+            else {version: {} for version in group.versions},
         }
 
-    def _disk(self, name: str) -> dict[str, Any] | None:
+    def _disk_spec(self, name: str) -> dict[str, Any] | None:
         """Describe the node's dedicated file system; None unless a disk fault targets the node."""
         slow = self.network.disks.get(name)
         return None if slow is None else {"bytes": DISK_BYTES, "slow": slow}
 
-    def _versions(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
+    def _version_overrides(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
         """Return the overrides for each alternative version of a node's program."""
         all_nodes = self._variables() if group.versions else {}
         versions: dict[str, dict[str, Any]] = {}
@@ -312,8 +322,8 @@ class LocalDriver:
             versions[name] = {
                 "run": command_variables.substitute_all(version.run, all_nodes[node.name], all_nodes),
                 "env": {
-                    k: command_variables.substitute(v, all_nodes[node.name], all_nodes)
-                    for k, v in version.env.items()
+                    variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
+                    for variable, value in version.env.items()
                 },
             }
             if group.use == "devnet":
@@ -327,7 +337,7 @@ class LocalDriver:
             if group.use is not None:
                 yield fingerprints.NodeProgram(group.name, f"{group.use} of Seatrial {runner.__version__}")
                 continue
-            node = next(n for n in self.nodes if n.name == group.members[0])
+            node = next(member for member in self.nodes if member.name == group.members[0])
             spec = self._described(node, self._argv(node))
             lookup = {"folder": spec["cwd"], "path": spec["env"]["PATH"]}
             yield from fingerprints.of_command(group.name, spec["run"], **lookup)
@@ -336,7 +346,7 @@ class LocalDriver:
                 lookup["path"] = env["PATH"]
                 yield from fingerprints.of_command(group.name, version["run"], **lookup, version=name)
 
-    def _files(self, node: NodeInfo, group: Group) -> dict[str, str]:
+    def _expanded_files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""
         all_nodes = self._variables() if group.files else {}
         files = {}
@@ -352,11 +362,19 @@ class LocalDriver:
         return files
 
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:
-        builtin = [n for n in self.nodes if group_of(self.network, n.name).use == "devnet"]
-        boot = group_of(self.network, builtin[0].name)
-        peers = [n for n in builtin if n.name in boot.members] if len(self.network.groups) > 1 else builtin
+        """Return the configuration of a node of the built-in network.
+
+        Its peers are its neighbours in the topology, or else the built-in nodes of the first such group.
+        """
+        devnet_nodes = [other for other in self.nodes if group_of(self.network, other.name).use == "devnet"]
+        boot_group = group_of(self.network, devnet_nodes[0].name)
+        peers = (
+            [other for other in devnet_nodes if other.name in boot_group.members]
+            if len(self.network.groups) > 1
+            else devnet_nodes
+        )
         if node.name in self._neighbours:
-            peers = [n for n in builtin if n.name in self._neighbours[node.name]]
+            peers = [other for other in devnet_nodes if other.name in self._neighbours[node.name]]
         layer = group.options.get("layer")
         return {
             "name": node.name,
@@ -364,8 +382,8 @@ class LocalDriver:
             "address": node.address,
             "port": DEVNET_PORTS["p2p"],
             "status_port": DEVNET_PORTS["status"],
-            "peers": {n.name: n.address for n in peers if n.name != node.name},
-            "nodes": {n.name: {"address": n.address, "stake": n.stake} for n in builtin},
+            "peers": {other.name: other.address for other in peers if other.name != node.name},
+            "nodes": {other.name: {"address": other.address, "stake": other.stake} for other in devnet_nodes},
             "genesis": self.link.hello["wall_ns"] / 1e9,
             "layer": layer.seconds() if layer is not None else 1.0,
             "version": group.version,
@@ -377,12 +395,13 @@ class LocalDriver:
     @property
     def genesis_at(self) -> float | None:
         """The start of the devnet's first layer on the runner's monotonic clock; None otherwise."""
-        return self.link.hello["now"] if any(g.use == "devnet" for g in self.network.groups) else None
+        return self.link.hello["now"] if any(group.use == "devnet" for group in self.network.groups) else None
 
     # -- startup
 
     def _start_spawner(self) -> None:
-        if not any(g.use == "devnet" for g in self.network.groups):
+        """Start the process that spawns the built-in network's nodes, if there are any."""
+        if not any(group.use == "devnet" for group in self.network.groups):
             return
         self.link.request(
             "spawner",
@@ -394,18 +413,21 @@ class LocalDriver:
         )
 
     def _start_group(self, group: Group, report: Report) -> None:
+        """Start a group's nodes, and wait until they are ready. Raises NetworkError."""
         count = len(group.members)
         report(f"starting {group.name}: {count} node{'s' if count > 1 else ''}")
         reply = self.link.request("start", nodes=list(group.members), within_s=60)
         errors = reply.get("errors", {})
-        for name in (n for n in group.members if n in errors):
+        for name in (member for member in group.members if member in errors):
             raise NetworkError(f"{name} could not be started: {errors[name]}")
         wait_ready(self, group, self._meanwhile, self._base)
 
 
 def _base_environment() -> dict[str, str]:
     """Return the nodes' base environment: PATH, locale and time zone, but no user data."""
-    return {k: os.environ[k] for k in ("LANG", "LC_ALL", "TZ") if k in os.environ} | {
+    return {
+        variable: os.environ[variable] for variable in ("LANG", "LC_ALL", "TZ") if variable in os.environ
+    } | {
         "PATH": program_lookup.path(),
         "HOME": "/nonexistent",
     }

@@ -20,6 +20,9 @@ class NodeSubstitution:
 
 
 def readable_path(path: Path, put: Callable[[str], str]) -> Path:
-    """Return the path at which the runner can read a file that the node of ``put`` sees at ``path``."""
+    """Return the path at which the runner can read a file that a node sees at ``path``.
+
+    ``put`` expands that node's variables. If it is a ``NodeSubstitution``, its driver may translate the path.
+    """
     locate = getattr(put.driver, "readable_path", None) if isinstance(put, NodeSubstitution) else None
     return locate(path) if locate else path

@@ -31,18 +31,19 @@ class LocalAgent:
 
 def local_agents() -> list[LocalAgent]:
     """Return the outermost processes of this user's local agents; of all users' agents for root."""
-    seen: dict[int, tuple[int, int]] = {}
+    agent_processes: dict[int, tuple[int, int]] = {}
     for entry in Path("/proc").iterdir():
         pid = int(entry.name) if entry.name.isdigit() else 0
         if _is_local(_cmdline(pid)) and _may_signal(entry) and (stat := _stat(pid)) is not None:
-            seen[pid] = stat
-    outer = [(pid, stat) for pid, stat in seen.items() if stat[0] not in seen]
+            agent_processes[pid] = stat
+    # stat[0] is the parent PID.
+    outermost = [(pid, stat) for pid, stat in agent_processes.items() if stat[0] not in agent_processes]
     return sorted(
         (
             LocalAgent(pid, started, parent if _is_runner(parent) else None)
-            for pid, (parent, started) in outer
+            for pid, (parent, started) in outermost
         ),
-        key=lambda a: a.pid,
+        key=lambda agent: agent.pid,
     )
 
 
@@ -59,7 +60,7 @@ def stop_agent(agent: LocalAgent) -> bool:
 
     A pidfd and the process start time guard against PID reuse.
     """
-    for number, within_s in ((signal.SIGTERM, TERM_WITHIN_S), (signal.SIGKILL, KILL_WITHIN_S)):
+    for signal_number, within_s in ((signal.SIGTERM, TERM_WITHIN_S), (signal.SIGKILL, KILL_WITHIN_S)):
         with suppress(ProcessLookupError):
             try:
                 descriptor = syscalls.pidfd_open(agent.pid)
@@ -67,15 +68,16 @@ def stop_agent(agent: LocalAgent) -> bool:
                 return True
             try:
                 stat = _stat(agent.pid)
+                # stat[1] is the start time: if it differs, the PID was reused.
                 if stat is None or stat[1] != agent.started:
                     return True
-                syscalls.pidfd_send_signal(descriptor, number)
+                syscalls.pidfd_send_signal(descriptor, signal_number)
             except PermissionError:
                 return False
             finally:
                 os.close(descriptor)
-        until = time.monotonic() + within_s
-        while time.monotonic() < until:
+        deadline = time.monotonic() + within_s
+        while time.monotonic() < deadline:
             stat = _stat(agent.pid)
             if stat is None or stat[1] != agent.started:
                 return True
@@ -90,11 +92,14 @@ def remove_leftover_groups() -> dict[str, str | None]:
 
 def _is_local(cmdline: bytes) -> bool:
     """Return whether a command line belongs to a local agent rather than a daemon."""
-    words = cmdline.split(b"\0")
-    return any(MARK in word and after not in DAEMONS for word, after in pairwise(words))
+    arguments = cmdline.split(b"\0")
+    return any(
+        MARK in argument and next_argument not in DAEMONS for argument, next_argument in pairwise(arguments)
+    )
 
 
 def _may_signal(entry: Path) -> bool:
+    """Return whether this user may signal the process of a ``/proc`` entry."""
     with suppress(OSError):
         return os.geteuid() == 0 or entry.stat().st_uid == os.geteuid()
     return False
@@ -104,8 +109,10 @@ def _is_runner(pid: int) -> bool:
     """Return whether an agent's parent is a runner rather than an init process that adopted it."""
     if pid <= 1:
         return False
-    words = _cmdline(pid).split(b"\0")
-    return b"python" in os.path.basename(words[0]) or any(b"seatrial" in w for w in words[:2])
+    arguments = _cmdline(pid).split(b"\0")
+    return b"python" in os.path.basename(arguments[0]) or any(
+        b"seatrial" in argument for argument in arguments[:2]
+    )
 
 
 def _cmdline(pid: int) -> bytes:

@@ -52,12 +52,14 @@ def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
 
     Only bare names are included, because a path may refer to the output of a set-up step.
     """
-    commands = [s.run[0] for s in network.setup if s.run]
+    commands = [step.run[0] for step in network.setup if step.run]
     if commands:
         starts = [(commands[0], "the first set-up step runs it")]
     else:
         starts = [
-            (g.run[0], f"{g.members[0]} runs it") for g in network.groups if g.run and "PATH" not in g.env
+            (group.run[0], f"{group.members[0]} runs it")
+            for group in network.groups
+            if group.run and "PATH" not in group.env
         ]
     for program, purpose in dict(starts).items():
         if "/" not in program and "$" not in program:

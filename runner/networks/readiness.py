@@ -31,11 +31,11 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, fol
     if ready is None:
         return
     deadline = time.monotonic() + ready.within.seconds()
-    waiting, read = list(group.members), dict[str, int]()
+    waiting, log_offsets = list(group.members), dict[str, int]()
     absent_since: dict[str, float] = {}
     while waiting:
         meanwhile()
-        waiting = unready(driver, ready, waiting, read, folder)
+        waiting = unready(driver, ready, waiting, log_offsets, folder)
         if waiting and time.monotonic() > deadline:
             cause = ready.http and _http_failures(driver, ready, waiting[:1], folder).get(waiting[0])
             raise NetworkError(
@@ -58,25 +58,25 @@ def unready(
     """
     if ready.port is not None:
         listening = driver.link.request("sockets", eye=True, nodes=names)["listening"]
-        return [n for n in names if ready.port not in listening.get(n, ())]
+        return [node for node in names if ready.port not in listening.get(node, ())]
     if ready.log is not None:
         logs = _logs(driver, names, ready.log, read)
         read |= {name: log["read"] for name, log in logs.items()}
-        return [n for n in names if n not in logs or not logs[n]["found"]]
+        return [node for node in names if node not in logs or not logs[node]["found"]]
     return list(_http_failures(driver, ready, names, folder))
 
 
 def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:
     """Return the nodes whose URL does not respond, each with its TLS problem, if any."""
-    nodes = {n.name: n for n in driver.nodes}
-    gets, failures = [], {}
+    nodes = {node.name: node for node in driver.nodes}
+    queries, failures = [], {}
     for name in names:
         try:
             url = _url(driver, ready, name)
         except UnknownVariable as error:
             failures[name] = str(error)
             continue
-        get: dict[str, Any] = {
+        query: dict[str, Any] = {
             "key": name,
             "node": name,
             "port": url.port or (443 if url.scheme == "https" else 80),
@@ -87,15 +87,15 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
             if url.scheme == "https":
                 data = getattr(driver, "data_of", lambda _: None)(name)
                 variables = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
-                put = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
-                get["tls"] = resolve_tls(ready.tls or TlsFields(), folder, put)
-            gets.append(get)
+                substitution = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
+                query["tls"] = resolve_tls(ready.tls or TlsFields(), folder, substitution)
+            queries.append(query)
         except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate
             failures[name] = str(error)
-    answers = driver.link.request("fetch", eye=True, gets=gets, timeout=1.0) if gets else {}
-    for name, answer in answers.items():
-        if not 200 <= answer["status"] < 400:
-            failures[name] = answer["why"] if answer.get("why", "").startswith("TLS: ") else ""
+    responses = driver.link.request("fetch", eye=True, gets=queries, timeout=1.0) if queries else {}
+    for name, response in responses.items():
+        if not 200 <= response["status"] < 400:
+            failures[name] = response["why"] if response.get("why", "").startswith("TLS: ") else ""
     return {name: failures[name] for name in names if name in failures}
 
 
@@ -109,15 +109,15 @@ def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:
     return urlsplit(re.sub(r"\$port_[a-z0-9_]+", expand, ready.http or ""))
 
 
-def _logs(driver: Driver, names: list[str], text: str, read: Mapping[str, int]) -> Mapping[str, Any]:
+def _logs(driver: Driver, names: list[str], text: str, log_offsets: Mapping[str, int]) -> Mapping[str, Any]:
     """Have the agents search the nodes' logs (the ``logged`` request). Raises LinkError."""
     files = {name: str(log) for name in names if (log := driver.log_of(name)) is not None}
     if not files:
         return {}
-    start = {name: read[name] for name in files if name in read}
-    fields: dict[str, Any] = {"files": files, "text": text, "from": start}
-    answer = driver.link.request("logged", eye=True, within_s=READ_WITHIN_S, **fields)
-    logs: Mapping[str, Any] = answer["nodes"]
+    start_offsets = {name: log_offsets[name] for name in files if name in log_offsets}
+    fields: dict[str, Any] = {"files": files, "text": text, "from": start_offsets}
+    reply = driver.link.request("logged", eye=True, within_s=READ_WITHIN_S, **fields)
+    logs: Mapping[str, Any] = reply["nodes"]
     return logs
 
 

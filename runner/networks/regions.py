@@ -26,7 +26,7 @@ class RegionSet:
     rtt_ms: Mapping[tuple[str, str], float]
 
     def one_way_s(self, here: str, there: str) -> float:
-        """Return the one-way delay between two regions in seconds; 0 within a region."""
+        """Return the one-way delay in seconds from region ``here`` to ``there``; 0 within a region."""
         if here == there:
             return 0.0
         return self.rtt_ms[here, there] / 2000
@@ -36,17 +36,18 @@ class RegionSet:
 def region_sets() -> Mapping[str, RegionSet]:
     """Return all region sets by name."""
     sets = (_read(path) for path in sorted(FOLDER.glob("*.toml")))
-    return MappingProxyType({one.name: one for one in sets})
+    return MappingProxyType({region_set.name: region_set for region_set in sets})
 
 
 def _read(path: Path) -> RegionSet:
+    """Load a region set. Each row of its ``rtt_ms`` has the RTTs to the regions listed before it."""
     import tomllib  # slow to import, and most scenarios have no regions
 
-    written = tomllib.loads(path.read_text(encoding="utf-8"))
-    regions = written["places"]
+    document = tomllib.loads(path.read_text(encoding="utf-8"))
+    regions = document["places"]
     rtt_ms: dict[tuple[str, str], float] = {}
-    for number, here in enumerate(regions):
-        row = zip(list(regions)[:number], written["rtt_ms"][here], strict=True)
+    for position, region in enumerate(regions):
+        row = zip(list(regions)[:position], document["rtt_ms"][region], strict=True)
         for other_region, milliseconds in row:
-            rtt_ms[here, other_region] = rtt_ms[other_region, here] = milliseconds
-    return RegionSet(path.stem, written["about"], written["source"], regions, rtt_ms)
+            rtt_ms[region, other_region] = rtt_ms[other_region, region] = milliseconds
+    return RegionSet(path.stem, document["about"], document["source"], regions, rtt_ms)

@@ -53,8 +53,10 @@ class SetupRunner:
     ) -> None:
         self._network, self._base, self._run, self._link, self._env = network, base, run, link, env
         self._values, self._choose = values, choose
-        self._waits = {name for g in network.groups if g.waits for name in g.members}
-        self._saved: dict[str, dict[str, str]] = {name: {} for g in network.groups for name in g.members}
+        self._late_nodes = {name for group in network.groups if group.waits for name in group.members}
+        self._saved: dict[str, dict[str, str]] = {
+            name: {} for group in network.groups for name in group.members
+        }
         self._shared: dict[str, str] = {}
         self.kept: dict[str, str] = {}
         """Node → the snapshot of its data directory before the first start, restored after a wipe."""
@@ -71,11 +73,11 @@ class SetupRunner:
 
     def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
         """Snapshot the data directories, because rerunning set-up could generate different keys."""
-        data, aside = self._run / "data", self._run / SNAPSHOT_DIRECTORY
+        data, snapshots = self._run / "data", self._run / SNAPSHOT_DIRECTORY
         with_data = [name for name in self._saved if any((data / name).iterdir())]
         with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
             for name in with_data:
-                copying = pool.submit(copy, str(data / name), str(aside / name))
+                copying = pool.submit(copy, str(data / name), str(snapshots / name))
                 while not copying.done():
                     meanwhile()
                     wait([copying], PAUSE_S)
@@ -85,18 +87,20 @@ class SetupRunner:
                         f"that set-up created: {error}"
                     )
                 else:
-                    self.kept[name] = str(aside / name)
+                    self.kept[name] = str(snapshots / name)
 
     def after_start(self, report: Report, meanwhile: Meanwhile) -> None:
         """Run the ``after: start`` steps, skipping nodes whose start is deferred.
 
         Raises NetworkError, LinkError, UnknownVariable.
         """
-        steps = [s for s in self._network.setup if s.after is not None]
+        steps = [candidate for candidate in self._network.setup if candidate.after is not None]
         if steps:
             report(f"setting up: {len(steps)} step{'s' if len(steps) > 1 else ''} after the start")
         for step in steps:
-            self._run_step(step, [n for n in self._targets(step) if n not in self._waits], meanwhile)
+            self._run_step(
+                step, [node for node in self._targets(step) if node not in self._late_nodes], meanwhile
+            )
 
     def rerun_for(self, name: str) -> None:
         """Run the per-node ``after: start`` steps that target this node."""
@@ -109,12 +113,14 @@ class SetupRunner:
         return self._choose(step) if has_selector(step) else [None]
 
     def _run_step(self, step: Setup, nodes: Sequence[str | None], meanwhile: Meanwhile) -> None:
+        """Run a step's copy or command for each node (None: no node), and store output for ``save``."""
         for name in nodes:
             all_values = self._values()
             values = all_values[name] if name else {"run": str(self._run), **self._shared}
             if step.copy_ is not None:
                 source, target = (
-                    command_variables.substitute(t or "", values, all_values) for t in (step.copy_, step.to)
+                    command_variables.substitute(path or "", values, all_values)
+                    for path in (step.copy_, step.to)
                 )
                 _copy(self._base / source, Path(target))
                 continue
@@ -124,41 +130,41 @@ class SetupRunner:
             if step.save:
                 (self._saved[name] if name else self._shared)[step.save] = output
 
-    def _command(self, step: Setup, name: str | None, words: Sequence[str], meanwhile: Meanwhile) -> str:
+    def _command(self, step: Setup, name: str | None, argv: Sequence[str], meanwhile: Meanwhile) -> str:
         """Run a command, retrying until the step's ``within``, and return its standard output.
 
         Raises NetworkError with the command's last line of output, or LinkError.
         """
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
-        log, until = self._run / "logs" / "setup.log", time.monotonic() + limit_s
-        command = f"set-up command '{' '.join(words)}'" + (f" of {name}" if name else "")
+        log, deadline = self._run / "logs" / "setup.log", time.monotonic() + limit_s
+        command = f"set-up command '{' '.join(argv)}'" + (f" of {name}" if name else "")
         failure = ""
         while True:
-            left_s = max(PAUSE_S, until - time.monotonic())
+            left_s = max(PAUSE_S, deadline - time.monotonic())
             offset = log.stat().st_size if log.exists() else 0
             try:
-                reply = self._attempt(name, words, log, left_s, meanwhile)
+                reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
-                if getattr(error, "kind", "failed") != "failed" or time.monotonic() < until - PAUSE_S:
+                if getattr(error, "kind", "failed") != "failed" or time.monotonic() < deadline - PAUSE_S:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
                 timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
                 raise NetworkError(f"{command} {failure or timeout}") from None
             if not reply["code"]:
                 return str(reply["out"]).strip()
-            failure = _failure(step, reply["code"], _last_line(log, offset))
-            if step.within is None or time.monotonic() + RETRY_INTERVAL_S > until:
+            failure = _describe_failure(step, reply["code"], _last_line(log, offset))
+            if step.within is None or time.monotonic() + RETRY_INTERVAL_S > deadline:
                 raise NetworkError(f"{command} {failure}")
-            _wait(RETRY_INTERVAL_S, meanwhile)
+            _sleep(RETRY_INTERVAL_S, meanwhile)
 
     def _attempt(
-        self, name: str | None, words: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
+        self, name: str | None, argv: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
         """Run a command once, with its errors in ``log``; return its exit ``code`` and stdout (``out``)."""
         env = self._env if name is None else {**self._env, "HOME": str(self._run / "data" / name)}
         reply: Mapping[str, Any] = self._link.request(
             "command",
-            argv=words,
+            argv=argv,
             env=env,
             cwd=str(self._base.resolve()),
             node=name,
@@ -181,7 +187,7 @@ def _last_line(log: Path, offset: int) -> str:
     return f": {redact(lines[-1])[:300]}" if lines else ""
 
 
-def _failure(step: Setup, code: int, last_line: str) -> str:
+def _describe_failure(step: Setup, code: int, last_line: str) -> str:
     """Describe an attempt that exited with a non-zero code."""
     tried = "" if step.within is None else f", retried for {step.within}"
     text = f"failed with code {code}{tried}{last_line}"
@@ -190,9 +196,10 @@ def _failure(step: Setup, code: int, last_line: str) -> str:
     return text
 
 
-def _wait(seconds: float, meanwhile: Meanwhile = nothing) -> None:
-    until = time.monotonic() + seconds
-    while time.monotonic() < until:
+def _sleep(seconds: float, meanwhile: Meanwhile = nothing) -> None:
+    """Sleep, calling ``meanwhile`` often so that it can abort the wait."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
         meanwhile()
         time.sleep(PAUSE_S)
 

@@ -62,7 +62,7 @@ class SshDriver(AttachDriver):
         super().__init__(network, folder=folder)
         self._complaints = Path(os.devnull)
         self._record: Path | None = None
-        self._hosts = {one["name"]: Host(**one) for one in network.place["inventory"]}
+        self._hosts = {entry["name"]: Host(**entry) for entry in network.place["inventory"]}
 
     @staticmethod
     def installed() -> Capability:
@@ -75,16 +75,16 @@ class SshDriver(AttachDriver):
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         """Check that each host accepts the login and can run an agent; see ``drivers.examine``."""
         yield replace(SshDriver.installed(), needed=True)
-        for one in place.get("inventory", ()):
+        for entry in place.get("inventory", ()):
             argv = command(
-                Host(**one),
+                Host(**entry),
                 place,
                 deployment.bootstrap_command(["heal", "--state", f"{deployment.STATE}/none"]),
             )
             healed = state_directories.run_heal_command(
-                argv, Path(one["name"]), deployment.bootstrap_payload(), failure="cannot be used"
+                argv, Path(entry["name"]), deployment.bootstrap_payload(), failure="cannot be used"
             )
-            name = f"host {one['name']}"
+            name = f"host {entry['name']}"
             if healed.left:
                 remedy = "check that 'ssh' logs in without a prompt, as root or with passwordless sudo"
                 yield Capability(name, False, True, healed.left[0], remedy)
@@ -112,8 +112,8 @@ class SshDriver(AttachDriver):
 
         def with_nat_addresses(event: Mapping[str, Any]) -> None:
             if event["event"] == "place" and event["addresses"]:  # peer lists may use any of the addresses
-                known = self.link.known_addresses().get(event["node"], ())
-                event = {**event, "addresses": list(dict.fromkeys([*event["addresses"], *known]))}
+                addresses = self.link.known_addresses().get(event["node"], ())
+                event = {**event, "addresses": list(dict.fromkeys([*event["addresses"], *addresses]))}
             on_event(event)
 
         super().open(folder, run=run, lease_s=lease_s, on_event=with_nat_addresses)
@@ -128,8 +128,8 @@ class SshDriver(AttachDriver):
         if self.link.several:
             self.link.unlisted = frozenset(
                 name
-                for name, known in self.link.known_addresses().items()
-                if not group_of(self.network, name).addresses and not any(map(_is_public, known))
+                for name, addresses in self.link.known_addresses().items()
+                if not group_of(self.network, name).addresses and not any(map(_is_public, addresses))
             )
             hosts = {node.name: node.host for node in self.nodes}
             ports = {
@@ -142,11 +142,11 @@ class SshDriver(AttachDriver):
 
     def close(self) -> list[str]:
         """Heal and disconnect. Keep the record of the hosts only if something is left on them."""
-        left = super().close()
+        leftovers = super().close()
         record, self._record = self._record, None
-        if record and not left:
+        if record and not leftovers:
             record.unlink(missing_ok=True)
-        return left
+        return leftovers
 
     # -- FoundDriver hooks
 
@@ -157,20 +157,22 @@ class SshDriver(AttachDriver):
         """
         reply = super()._attach(nodes)
         with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
-            public = {
-                h.name: pool.submit(login_addresses, h, self.network.place) for h, _ in self._used_hosts()
+            login_lookups = {
+                host.name: pool.submit(login_addresses, host, self.network.place)
+                for host, _ in self._used_hosts()
             }
         self.link.nat_addresses = {
             node.host: [
                 *(() if reply[node.name]["shared"] else self.link.interface_addresses(node.host)),
-                *public[node.host].result(),
+                *login_lookups[node.host].result(),
             ]
             for node in self.nodes
         }
         return reply
 
     def _ways(self) -> Mapping[str, CommandTransport]:
-        return {host.name: self._way(host.name, key) for host, key in self._used_hosts()}
+        """Return an SSH transport for each host that has nodes."""
+        return {host.name: self._transport(host.name, key) for host, key in self._used_hosts()}
 
     def _used_hosts(self) -> list[tuple[Host, str]]:
         """Return each host that has nodes, with the name of its agent's state directory."""
@@ -179,11 +181,12 @@ class SshDriver(AttachDriver):
             selectors.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
         return [(self._hosts[host], state_directories.key_for(items)) for host, items in selectors.items()]
 
-    def _way(self, host: str, key: str) -> CommandTransport:
+    def _transport(self, host: str, key: str) -> CommandTransport:
+        """Return the SSH transport to a host's agent, whose state directory is named ``key``."""
         state = f"{deployment.STATE}/{key}"
         attach, heal = (
-            command(self._hosts[host], self.network.place, deployment.bootstrap_command(words))
-            for words in (["attach", "--state", state, "--run", self._run], ["heal", "--state", state])
+            command(self._hosts[host], self.network.place, deployment.bootstrap_command(arguments))
+            for arguments in (["attach", "--state", state, "--run", self._run], ["heal", "--state", state])
         )
         return CommandTransport(
             attach, heal, Path(f"{host}:{state}"), self._run, self._complaints, deployment.bootstrap_payload()
@@ -196,6 +199,7 @@ class SshDriver(AttachDriver):
         return fingerprints.of_agents(self.link.request, {node.name: node.group for node in self.nodes})
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
+        """Describe a node for its agent. The runner's working directory does not exist on the host."""
         described = super()._described(node)
         return {**described, "cwd": "/"} if "cwd" in described else described
 
@@ -204,6 +208,7 @@ class SshDriver(AttachDriver):
         return Path(PurePosixPath("/") / self._put(text, name))
 
     def _unreached(self, error: LinkError | OSError) -> NetworkError:
+        """Convert a connection failure to a NetworkError, adding the last stderr line of ssh or the agent."""
         log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
         if isinstance(error, LinkError) and error.kind == "lost" and log_lines:
             return NetworkError(f"{error}: {log_lines[-1].removeprefix('seatrial: ')}")
@@ -219,25 +224,31 @@ def heal_recorded(
     """
     within = Path(record.run_directory) if only_own else None
     healed = dict(_heal_hosts(record.hosts, {"ssh_config": record.ssh_config}, within))
-    if not any(one.left or one.holder for one in healed.values()):
+    if not any(result.left or result.holder for result in healed.values()):
         path.unlink(missing_ok=True)
     hint = f" (if the host no longer exists, delete {path})"
-    return {k: replace(one, left=tuple(text + hint for text in one.left)) for k, one in healed.items()}
+    return {
+        location: replace(result, left=tuple(text + hint for text in result.left))
+        for location, result in healed.items()
+    }
 
 
 def _heal_hosts(
     hosts: Sequence[tuple[Host, str]], settings: Mapping[str, Any], within: Path | None = None
 ) -> Iterator[tuple[str, state_directories.HealResult]]:
     def heal(host: Host, key: str) -> tuple[str, state_directories.HealResult]:
+        """Heal the hosts in parallel; yield each ``host:directory`` with its result."""
         state = f"{deployment.STATE}/{key}"
         argv = command(
             host, settings, deployment.bootstrap_command(state_directories.heal_arguments(state, within))
         )
-        where = f"{host.name}:{state}"
-        return where, state_directories.run_heal_command(argv, Path(where), deployment.bootstrap_payload())
+        location = f"{host.name}:{state}"
+        return location, state_directories.run_heal_command(
+            argv, Path(location), deployment.bootstrap_payload()
+        )
 
     with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
-        yield from pool.map(lambda one: heal(*one), hosts)
+        yield from pool.map(lambda host_and_key: heal(*host_and_key), hosts)
 
 
 def _is_public(address: str) -> bool:
@@ -251,17 +262,19 @@ def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
 
     Behind a jump host or proxy, a DNS name is not resolved, because it may mean another machine here.
     """
-    found = [host.address or host.name]
+    candidates = [host.address or host.name]
     program, *arguments = command(host, place, ["true"])
     with suppress(OSError, UnicodeError, KeyError, subprocess.SubprocessError):
         argv = [program, "-G", *arguments]  # prints the configuration without connecting
-        done = subprocess.run(argv, input="", capture_output=True, text=True, timeout=30, check=True)
-        config = {key: value for key, _, value in (line.partition(" ") for line in done.stdout.splitlines())}
-        found.append(config["hostname"])
+        result = subprocess.run(argv, input="", capture_output=True, text=True, timeout=30, check=True)
+        config = {
+            key: value for key, _, value in (line.partition(" ") for line in result.stdout.splitlines())
+        }
+        candidates.append(config["hostname"])
         if not config.keys() & {"proxyjump", "proxycommand"}:
-            found += [str(info[4][0]) for info in socket.getaddrinfo(config["hostname"], None)]
-    addresses = dict.fromkeys(ip_address(text) for text in found if is_address(text))
-    return [str(one) for one in addresses if not (one.is_loopback or one.is_link_local)]
+            candidates += [str(info[4][0]) for info in socket.getaddrinfo(config["hostname"], None)]
+    addresses = dict.fromkeys(ip_address(text) for text in candidates if is_address(text))
+    return [str(address) for address in addresses if not (address.is_loopback or address.is_link_local)]
 
 
 def command(host: Host, place: Mapping[str, Any], words: Sequence[str]) -> list[str]:

@@ -25,6 +25,7 @@ class TlsUnavailable(Exception):
 
 
 def _path_as_source(value: Any) -> Any:
+    """Expand the shorthand of a plain string to ``{file: …}``, and reject inline PEM text."""
     if "-----BEGIN" in str(value):
         raise ValueError("PEM text would be copied into the run's folder: write a path or {env: NAME}")
     return {"file": value} if isinstance(value, str) else value
@@ -68,6 +69,7 @@ class TlsFields(Values):
 
 
 def _expand_switch(value: Any) -> Any:
+    """Expand ``tls: true`` to the default settings, and ``tls: false`` to None."""
     return {} if value is True else None if value is False else value
 
 
@@ -77,14 +79,17 @@ TlsField = Annotated[
 
 
 def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict[str, Any]:
-    """Read and validate the files, and return the ``tls`` field for an agent. Raises TlsUnavailable."""
+    """Read and validate the files, and return the ``tls`` field for an agent. Raises TlsUnavailable.
+
+    ``put`` expands a node's variables. The lines of a private key are registered for redaction.
+    """
     from faults.agent.monitor.queries.tls import read_tls
     from faults.agent.reply import Refused
 
     settings: dict[str, Any] = {"verify": tls.verify, "server_name": put(tls.server_name or "")}
     for name in ("ca", "cert", "key"):
         if (source := getattr(tls, name)) is not None:
-            settings[name] = _read(name, source, folder, put)
+            settings[name] = _read_pem(name, source, folder, put)
             for line in settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0].split():
                 if len(line) >= _KEY_LINE:
                     register(line)
@@ -95,15 +100,16 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
     return settings
 
 
-def _read(name: str, source: SecretFields, folder: Path, put: Callable[[str], str]) -> str:
+def _read_pem(name: str, source: SecretFields, folder: Path, expand: Callable[[str], str]) -> str:
+    """Read the PEM text of the setting ``name`` from its environment variable or file."""
     if source.env is not None:
         if source.env not in os.environ:
             raise TlsUnavailable(
                 f"'tls.{name}' needs the environment variable {source.env}, which is not set"
             )
         return os.environ[source.env]
-    path = folder / put(source.file or "")
+    path = folder / expand(source.file or "")
     try:
-        return input_files.read_text(readable_path(path, put), _MAX_PEM_BYTES)
+        return input_files.read_text(readable_path(path, expand), _MAX_PEM_BYTES)
     except OSError as error:
         raise TlsUnavailable(f"'tls.{name}': {path} cannot be read: {error.strerror}") from error

@@ -104,19 +104,25 @@ def neighbours(topology: Topology, nodes: Sequence[NodeInfo], seed: int) -> Mapp
     if topology.edges is None:
         graph = _connected_graph(topology, len(names), random.Random(f"{seed}/topology"))
     else:
-        index = {name: i for i, name in enumerate(names)}
+        index = {name: position for position, name in enumerate(names)}
         graph = nx.empty_graph(len(names))
-        graph.add_edges_from((index[a], index[b]) for a, peers in topology.edges.items() for b in peers)
+        graph.add_edges_from(
+            (index[node], index[peer]) for node, peers in topology.edges.items() for peer in peers
+        )
     return {
-        name: [names[j] for j in sorted(graph[i]) if j < i or (j > i and topology.dial == "both")]
-        for i, name in enumerate(names)
+        name: [
+            names[peer_position]
+            for peer_position in sorted(graph[position])
+            if peer_position < position or (peer_position > position and topology.dial == "both")
+        ]
+        for position, name in enumerate(names)
     }
 
 
 def edge_list(peers: Mapping[str, Sequence[str]]) -> str:
     """Format the result of ``neighbours`` as an edge list that ``file`` accepts."""
-    index = {name: i for i, name in enumerate(peers)}
-    return "".join(f"{a} {b}\n" for b in peers for a in peers[b] if index[a] < index[b])
+    index = {name: position for position, name in enumerate(peers)}
+    return "".join(f"{peer} {node}\n" for node in peers for peer in peers[node] if index[peer] < index[node])
 
 
 def _degree(topology: Topology) -> int:
@@ -124,6 +130,7 @@ def _degree(topology: Topology) -> int:
 
 
 def _connected_graph(topology: Topology, count: int, rng: random.Random) -> nx.Graph[int]:
+    """Generate graphs until one is connected. Raises ChoiceError after ``ATTEMPTS`` failures."""
     import networkx as nx
 
     for _ in range(ATTEMPTS):
@@ -133,6 +140,7 @@ def _connected_graph(topology: Topology, count: int, rng: random.Random) -> nx.G
 
 
 def _generate(topology: Topology, count: int, rng: random.Random) -> nx.Graph[int]:
+    """Generate one graph of the topology's shape with ``count`` vertices; it may be disconnected."""
     import networkx as nx
 
     degree, seed = _degree(topology), rng.getrandbits(64)

@@ -49,9 +49,11 @@ Term = Operation | int | float | str
 @lru_cache(maxsize=1024)
 def parse(text: str) -> Operation | None:
     """Parse an expression; return None if it contains no arithmetic."""
-    term = _term(text) if len(text) <= MAX_LENGTH else text
-    computes = any(isinstance(t, Operation) and not _COMPARISON.match(t.symbol) for t in terms(term))
-    return term if computes and isinstance(term, Operation) else None
+    term = _parse_term(text) if len(text) <= MAX_LENGTH else text
+    has_arithmetic = any(
+        isinstance(part, Operation) and not _COMPARISON.match(part.symbol) for part in terms(term)
+    )
+    return term if has_arithmetic and isinstance(term, Operation) else None
 
 
 def terms(term: Term) -> Iterator[Term]:
@@ -89,22 +91,23 @@ def to_number(value: Any) -> int | float | None:
     return int(value, 16) if _HEX.fullmatch(value) else None
 
 
-def _term(text: str) -> Term:
+def _parse_term(text: str) -> Term:
+    """Parse a term by splitting it at the last top-level operator of the lowest precedence."""
     text = text.strip()
-    outer = _outermost(text)
-    if "|" in outer or "&" in outer:  # these bind more loosely, so the whole text is JMESPath
+    top_level = _mask_nested(text)
+    if "|" in top_level or "&" in top_level:  # these bind more loosely, so the whole text is JMESPath
         return text
     for pattern in _BY_PRECEDENCE:
-        if matches := list(pattern.finditer(outer)):
+        if matches := list(pattern.finditer(top_level)):
             last = matches[-1]
-            return Operation(last[0], _term(text[: last.start()]), _term(text[last.end() :]))
-    if re.fullmatch(r"\(_+\)", outer):
-        return _term(text[1:-1])
+            return Operation(last[0], _parse_term(text[: last.start()]), _parse_term(text[last.end() :]))
+    if re.fullmatch(r"\(_+\)", top_level):
+        return _parse_term(text[1:-1])
     number = to_number(text)
     return text if number is None else number
 
 
-def _outermost(text: str) -> str:
+def _mask_nested(text: str) -> str:
     """Replace each character inside quotes and brackets with ``_``."""
     masked, depth = [], 0
     for character in _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), text):

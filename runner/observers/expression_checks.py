@@ -34,6 +34,7 @@ def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[
 
 
 def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -> Iterator[str]:
+    """Yield the defects of one JSON path. ``operand`` means that it is part of an arithmetic expression."""
     hint = f"; {_SPACING}" if re.search(r"[-+*/%]", path) else ""
     try:
         tree = check(path)
@@ -52,7 +53,7 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
             and arithmetic.to_number(tree["value"]) is None
         ):
             yield f"{path} is not a number"
-    for name in [path.split(".")[0]] if tree is None else _fields(tree):
+    for name in [path.split(".")[0]] if tree is None else _required_fields(tree):
         if facts is not None and name not in (*facts, "null", "") and "$" not in name:
             yield (
                 f"'{name}' is not a fact of a query or of an earlier item "
@@ -64,25 +65,28 @@ def _children(node: Any) -> list[Any]:
     return [child for child in node["children"] if isinstance(child, dict)]
 
 
-def _fields(node: Any) -> Iterator[str]:
+def _required_fields(node: Any) -> Iterator[str]:
     """Yield the top-level fields that an expression needs; a field with a default is optional."""
     if node["type"] == "field":
         yield node["value"]
     elif node["type"] == "or_expression":
-        yield from _fields(node["children"][1])
+        yield from _required_fields(node["children"][1])
     elif node["type"] != "expref" and node.get("value") != "not_null":
         for child in _children(node)[: 1 if node["type"] in _NESTING else None]:
-            yield from _fields(child)
+            yield from _required_fields(child)
 
 
 def _call_problems(node: Any) -> Iterator[str]:
+    """Yield the calls of unknown functions, and those with a wrong argument count, in a syntax tree."""
     from runner.observers.three_valued_jmespath import signatures
 
     if node["type"] == "function_expression":
-        name, given, known = node["value"], len(node["children"]), signatures()
-        if name not in known:
-            yield f"there is no function {name}() (available: {', '.join(sorted(known))})"
-        elif given < (arity := len(known[name])) or (given > arity and not known[name][-1].get("variadic")):
-            yield f"{name}() takes {arity} argument{'s' if arity > 1 else ''}, not {given}"
+        name, argument_count, functions = node["value"], len(node["children"]), signatures()
+        if name not in functions:
+            yield f"there is no function {name}() (available: {', '.join(sorted(functions))})"
+        elif argument_count < (arity := len(functions[name])) or (
+            argument_count > arity and not functions[name][-1].get("variadic")
+        ):
+            yield f"{name}() takes {arity} argument{'s' if arity > 1 else ''}, not {argument_count}"
     for child in _children(node):
         yield from _call_problems(child)

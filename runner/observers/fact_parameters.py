@@ -31,27 +31,30 @@ def facts_in(request: Any) -> list[str]:
 def bind(query: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a query with the facts filled in, or ``pending`` with the reason for waiting."""
     try:
-        return {key: _fill(query[key], facts, key) for key in REQUEST_FIELDS if key in query} | {
+        return {key: _substitute_facts(query[key], facts, key) for key in REQUEST_FIELDS if key in query} | {
             "pending": None
         }
-    except _Unusable as why:
-        return {"pending": str(why)}
+    except _Unusable as error:
+        return {"pending": str(error)}
 
 
-def _fill(value: Any, facts: Mapping[str, Any], field: str) -> Any:
+def _substitute_facts(value: Any, facts: Mapping[str, Any], field: str) -> Any:
+    """Replace each ``$fact.NAME`` in a value of the request field ``field``. Raises _Unusable."""
     if isinstance(value, Mapping):
-        return {key: _fill(one, facts, field) for key, one in value.items()}
+        return {key: _substitute_facts(item, facts, field) for key, item in value.items()}
     if isinstance(value, list):
-        return [_fill(one, facts, field) for one in value]
+        return [_substitute_facts(item, facts, field) for item in value]
     if not isinstance(value, str):
         return value
     full_match = _REFERENCE.fullmatch(value)
+    # In a POST body, a reference that is the whole string, without ``0x``, keeps the fact's JSON type.
     if field == "post" and full_match and full_match[2] and not full_match[1]:
-        return _value(full_match[2], facts)
-    return _REFERENCE.sub(lambda match: _text(match, facts, field) if match[2] else match[0], value)
+        return _parameter_value(full_match[2], facts)
+    return _REFERENCE.sub(lambda match: _parameter_text(match, facts, field) if match[2] else match[0], value)
 
 
-def _value(name: str, facts: Mapping[str, Any]) -> Any:
+def _parameter_value(name: str, facts: Mapping[str, Any]) -> Any:
+    """Return a fact for use as a parameter; a point gives its height. Raises _Unusable."""
     value = facts.get(name)
     if value is None:
         raise _Unusable(f"its parameter '{name}' is unknown")
@@ -62,8 +65,9 @@ def _value(name: str, facts: Mapping[str, Any]) -> Any:
     return value[0] if isinstance(value, list) else value
 
 
-def _text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
-    name, value = match[2], _value(match[2], facts)
+def _parameter_text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
+    """Format the fact that a reference names: in hex after ``0x``, URL-encoded in a path."""
+    name, value = match[2], _parameter_value(match[2], facts)
     if match[1] and type(value) is int:
         return hex(value)
     text = (match[1] or "") + (value if isinstance(value, str) else json.dumps(value))

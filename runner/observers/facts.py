@@ -33,26 +33,26 @@ def points_of(facts: Mapping[str, Any]) -> frozenset[str]:
     """Return the facts of a mapping that are points (height and hash)."""
     return frozenset(
         name
-        for name, written in facts.items()
-        if isinstance(written, list | tuple) or (isinstance(written, Mapping) and "each" in written)
+        for name, definition in facts.items()
+        if isinstance(definition, list | tuple) or (isinstance(definition, Mapping) and "each" in definition)
     )
 
 
 def is_optional(written: Any) -> bool:
-    """Return whether a definition states that its field may be absent, as in ``totalDifficulty || null``."""
+    """Return whether the fact definition ``written`` allows an absent field, as in ``field || null``."""
     return isinstance(written, str) and written.replace(" ", "").endswith("||null")
 
 
 def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
     """Yield every JSON path in a mapping."""
-    for written in facts.values():
-        inner = written.values() if isinstance(written, Mapping) else (written,)
-        for one in inner:
-            yield from one if isinstance(one, list | tuple) else (one,)
+    for definition in facts.values():
+        parts = definition.values() if isinstance(definition, Mapping) else (definition,)
+        for part in parts:
+            yield from part if isinstance(part, list | tuple) else (part,)
 
 
 def inputs_of(written: Any, fields: Iterable[str]) -> list[str]:
-    """Return the ``fields`` that one fact's definition refers to."""
+    """Return the ``fields`` that the fact definition ``written`` refers to."""
     paths = list(json_paths({"": written}))
     return [field for field in fields if any(mentions(path, field) for path in paths)]
 
@@ -63,11 +63,11 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
     ``asked`` is the queried height.
     """
     extracted = _ExtractedFacts()
-    for name, written in facts.items():
+    for name, definition in facts.items():
         try:
-            _extract(extracted, name, written, document, asked)
-        except InvalidValue as why:
-            extracted.why = extracted.why or f"{name} {why}"
+            _extract(extracted, name, definition, document, asked)
+        except InvalidValue as error:
+            extracted.why = extracted.why or f"{name} {error}"
     if (
         facts
         and not extracted.facts
@@ -102,28 +102,34 @@ class _ExtractedFacts:
 
 
 def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
+    """Extract one fact into ``extracted``, by the form of its definition (see the module docstring)."""
     if isinstance(spec, list | tuple):
-        point = _point(document, spec, height)
+        point = _extract_point(document, spec, height)
         if point is not None:
             extracted.facts[name] = point
     elif isinstance(spec, Mapping) and "each" in spec:
         items = find(document, spec["each"], height, partial=True)
-        parsed = [_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
-        points = sorted((p for p in parsed if p is not None), key=lambda p: int(p[0]))
+        parsed = (
+            [_extract_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
+        )
+        points = sorted(
+            (candidate for candidate in parsed if candidate is not None),
+            key=lambda candidate: int(candidate[0]),
+        )
         if points:
             extracted.facts[name], extracted.points[name] = points[-1], points
     elif isinstance(spec, Mapping) and spec.get("set"):
         if (items := find(document, spec["set"], height)) is not None:
-            extracted.facts[name] = _set(items)
+            extracted.facts[name] = _encode_set(items)
     elif isinstance(spec, Mapping):
         value = find(document, spec["not"], height)
         if value is not None:
             extracted.facts[name] = not to_scalar(value)
     else:
-        _value(extracted, name, find(document, spec, height))
+        _store_value(extracted, name, find(document, spec, height))
 
 
-def _set(items: Any) -> str:
+def _encode_set(items: Any) -> str:
     """Encode a list's items or a mapping's keys as a set. Raises InvalidValue."""
     if not isinstance(items, list | dict):
         raise InvalidValue(f"is not a list or a mapping: {str(items)[:40]!r}")
@@ -135,7 +141,7 @@ def _set(items: Any) -> str:
     return encoded
 
 
-def _point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
+def _extract_point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
     """Return ``[height, hash]``, or None if either is missing."""
     raw_height, digest = (find(document, path, height) for path in paths)
     if raw_height is None or digest is None or digest == "":
@@ -145,17 +151,18 @@ def _point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
     return [parse_height(raw_height), str(digest)]
 
 
-def _value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
+def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
+    """Store a plain fact's value. Peer lists, the node's clock and ages are converted specially."""
     if value is None:
         return
     if peer_lists.is_peer_fact(name):
         extracted.facts[name] = peer_lists.encode(name, value)
     elif name == CLOCK or name.endswith(AGE):
-        at = parse_timestamp(value)
-        if at is not None and name == CLOCK:
-            extracted.wall_s = at
-        elif at is not None:
-            extracted.since[name] = at
+        timestamp = parse_timestamp(value)
+        if timestamp is not None and name == CLOCK:
+            extracted.wall_s = timestamp
+        elif timestamp is not None:
+            extracted.since[name] = timestamp
         elif name == CLOCK or to_scalar(value):  # zero means that the event has not happened yet
             extracted.facts[name] = to_scalar(value)
     else:
@@ -165,11 +172,11 @@ def _value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
 def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:
     """Explain why no fact was found. List the response's keys, since the paths are likely wrong."""
     present_keys = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
-    has = (
+    contents_hint = (
         f"; its keys are {present_keys}"
         if present_keys
         else "; it is empty"
         if document in ({}, [], None, "")
         else ""
     )
-    return f"its response has no value for {', '.join(list(facts)[:6])}{has}"[:200]
+    return f"its response has no value for {', '.join(list(facts)[:6])}{contents_hint}"[:200]

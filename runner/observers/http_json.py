@@ -28,16 +28,17 @@ def parse_json(body: str) -> Any:
 
 
 def _describe_non_json(text: str, error: ValueError) -> str:
-    start = "".join(c if c.isprintable() else " " for c in text[:_SHOWN])
+    """Explain what a response is instead of JSON, given the parser's error."""
+    excerpt = "".join(character if character.isprintable() else " " for character in text[:_SHOWN])
     if text.startswith("\x1f"):
         return "its response is compressed, although compression was not requested"
     if text[0] == "<":
-        return f"its response is a web page, not JSON: {start}"
+        return f"its response is a web page, not JSON: {excerpt}"
     if text.startswith(("# HELP", "# TYPE")):
         return "its response is Prometheus text, not JSON: use 'prometheus' instead of 'http'"
     if not isinstance(error, json.JSONDecodeError):  # Python's limit on integer digits
         return "its response contains a number with too many digits"
-    return f"its response is not JSON: {start}"
+    return f"its response is not JSON: {excerpt}"
 
 
 def http(
@@ -72,7 +73,7 @@ def rpc(
     """
 
     def read(body: str, height: int | None = None) -> Reading:
-        return _result(parse_json(body), method, facts, height)
+        return _read_rpc_response(parse_json(body), method, facts, height)
 
     call = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
     return Observer(
@@ -88,15 +89,17 @@ def rpc(
     )
 
 
-def _result(answer: Any, method: str, facts: Mapping[str, Any], height: int | None) -> Reading:
-    if not isinstance(answer, dict) or not answer.keys() & {"result", "error"}:
+def _read_rpc_response(response: Any, method: str, facts: Mapping[str, Any], height: int | None) -> Reading:
+    """Read the facts from a JSON-RPC response's ``result``, or report its ``error``."""
+    if not isinstance(response, dict) or not response.keys() & {"result", "error"}:
         raise InvalidResponse("its response is not JSON-RPC: it has neither 'result' nor 'error'")
-    if answer.get("error") is None:
-        return read_document(answer.get("result"), method, facts, height)
-    return _error_reading(answer["error"], method)
+    if response.get("error") is None:
+        return read_document(response.get("result"), method, facts, height)
+    return _error_reading(response["error"], method)
 
 
 def _error_reading(error: Any, method: str) -> Reading:
+    """Return a reading without facts that reports the error with which ``method`` responded."""
     fields = error if isinstance(error, dict) else {"message": error}
     code = f" {fields['code']}" if isinstance(fields.get("code"), int) else ""
     message = str(fields.get("message", ""))[:200]
@@ -104,27 +107,32 @@ def _error_reading(error: Any, method: str) -> Reading:
 
 
 def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
-    """Read the facts of a response that may carry an error despite its successful status.
+    """Read the facts of the response ``answer``, which may carry an error despite its successful status.
 
     Beside an error, a missing field means nothing, even to a default or a comparison with ``null``. So only
-    facts that refer to a field of the response are read.
+    facts that refer to a field of the response are read. ``asked`` is the queried height.
     """
-    error = _error(answer)
+    error = _embedded_error(answer)
     if not error:
         return mapped.read(answer, facts, asked)
-    fields = [name for name, value in answer.items() if value is not None]
-    backed = {name: written for name, written in facts.items() if mapped.inputs_of(written, fields)}
-    reading, refusal = mapped.read(answer, backed, asked), _error_reading(error, source)
-    if len(backed) == len(facts) and not reading.why:
+    present_fields = [name for name, value in answer.items() if value is not None]
+    readable_facts = {
+        name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
+    }
+    reading, error_reading = mapped.read(answer, readable_facts, asked), _error_reading(error, source)
+    if len(readable_facts) == len(facts) and not reading.why:
         return reading
-    return replace(reading, why=refusal.why, error=refusal.error)
+    return replace(reading, why=error_reading.why, error=error_reading.error)
 
 
-def _error(answer: Any) -> Any:
+def _embedded_error(response: Any) -> Any:
     """Return the error of a REST, GraphQL or gRPC gateway response, or a false value."""
-    if not isinstance(answer, dict):
+    if not isinstance(response, dict):
         return None
-    if answer.keys() - {"details", "stacktraces"} == {"code", "message"} and answer["code"] not in (0, 200):
-        return answer
-    error = answer.get("error") or answer.get("errors")
+    if response.keys() - {"details", "stacktraces"} == {"code", "message"} and response["code"] not in (
+        0,
+        200,
+    ):
+        return response
+    error = response.get("error") or response.get("errors")
     return error[0] if error and isinstance(error, list) else error

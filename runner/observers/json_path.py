@@ -31,12 +31,12 @@ class InvalidJsonPath(ValueError):
 
 
 def check(place: str) -> Any:
-    """Return the JMESPath syntax tree, or None for a dotted path. Raises InvalidJsonPath."""
+    """Return the syntax tree of the JSON path ``place``, or None if it is dotted. Raises InvalidJsonPath."""
     return _compiled(place).parsed if _JMESPATH_SYNTAX.search(place) else None
 
 
 def find(document: Any, place: str, asked: int | None = None, *, partial: bool = False) -> Any:
-    """Return the value at a JSON path, or None if it is missing or unknown.
+    """Return the value at the JSON path ``place``, or None if it is missing or unknown.
 
     ``asked`` is the queried height. For ``partial``, see ``three_valued_jmespath.evaluate``.
     """
@@ -44,11 +44,11 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
         return document.whole if isinstance(document, KeyValueLines) else document
     if place == QUERIED_HEIGHT:
         return asked
-    parts, expression = _split(place)
-    result = _dotted(document, parts)
+    parts, may_be_jmespath = _split(place)
+    result = _follow_dotted(document, parts)
     if result is None and (operation := arithmetic.parse(place)):
         return arithmetic.evaluate(operation, lambda path: find(document, path, asked))
-    if result is not None or not expression:
+    if result is not None or not may_be_jmespath:
         return result
     from jmespath.exceptions import JMESPathError
 
@@ -62,7 +62,7 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
 
 @lru_cache(maxsize=1024)
 def mentions(place: str, field: str) -> bool:
-    """Return whether a JSON path names a field, ignoring string and JSON literals."""
+    """Return whether the JSON path ``place`` names a field, ignoring string and JSON literals."""
     return re.search(rf"(?<!\w){re.escape(field)}(?!\w)", _LITERAL.sub("", place)) is not None
 
 
@@ -72,25 +72,26 @@ def _split(path: str) -> tuple[tuple[str, ...], bool]:
     return tuple(path.split(".")), _JMESPATH_SYNTAX.search(path) is not None
 
 
-def _dotted(value: Any, parts: Sequence[str]) -> Any:
+def _follow_dotted(value: Any, parts: Sequence[str]) -> Any:
     """Follow a dotted path, trying the shortest key first and then keys that contain dots."""
     if not parts:
         return value
     if isinstance(value, list):
         part = parts[0]
         is_valid_index = part.lstrip("-").isdigit() and -len(value) <= int(part) < len(value)
-        return _dotted(value[int(part)], parts[1:]) if is_valid_index else None
+        return _follow_dotted(value[int(part)], parts[1:]) if is_valid_index else None
     if not isinstance(value, Mapping):
         return None
     for end in range(1, len(parts) + 1):
         key = ".".join(parts[:end])
-        if key in value and (result := _dotted(value[key], parts[end:])) is not None:
+        if key in value and (result := _follow_dotted(value[key], parts[end:])) is not None:
             return result
     return None
 
 
 @lru_cache(maxsize=256)
 def _compiled(path: str) -> Any:
+    """Compile a JMESPath expression. Raises InvalidJsonPath."""
     import jmespath
     from jmespath.exceptions import JMESPathError
 

@@ -38,12 +38,12 @@ def labels_resemble(expected: Mapping[str, str], labels: Mapping[str, str]) -> b
 
 def _names_resemble(expected: str, name: str) -> bool:
     """Allow one typing error, another suffix, a missing namespace, or another order of the words."""
-    wanted_family, family = family_of(expected).lower(), family_of(name).lower()
+    expected_family, family = family_of(expected).lower(), family_of(name).lower()
     return (
-        _is_typo(wanted_family, family)
+        _is_typo(expected_family, family)
         or any(_is_typo(expected, family + suffix) for suffix in FAMILY_SUFFIXES)
-        or ("_" in expected and family.endswith(f"_{wanted_family}"))
-        or sorted(wanted_family.split("_")) == sorted(family.split("_"))
+        or ("_" in expected and family.endswith(f"_{expected_family}"))
+        or sorted(expected_family.split("_")) == sorted(family.split("_"))
     )
 
 
@@ -59,6 +59,15 @@ def _is_typo(first: str, second: str) -> bool:
         return False
     if re.sub(r"\d+", "0", first) == re.sub(r"\d+", "0", second):
         return False
-    same = next(at for at, (x, y) in enumerate(zip_longest(first, second)) if x != y)
-    a, b = first[same:], second[same:]
-    return a[1:] in (b, b[1:]) or a == b[1:] or (a[:2] == b[1::-1] and a[2:] == b[2:])
+    first_difference = next(
+        position
+        for position, (first_char, second_char) in enumerate(zip_longest(first, second))
+        if first_char != second_char
+    )
+    first_rest, second_rest = first[first_difference:], second[first_difference:]
+    # One extra or different character in ``first``, one extra in ``second``, or two swapped.
+    return (
+        first_rest[1:] in (second_rest, second_rest[1:])
+        or first_rest == second_rest[1:]
+        or (first_rest[:2] == second_rest[1::-1] and first_rest[2:] == second_rest[2:])
+    )

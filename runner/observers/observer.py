@@ -81,38 +81,43 @@ class Observer:
         reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
-            at = None if asked is None else self.read_at
-            read = self.read(body) if at is None else at(body, asked or 0)
-            if before is None or (read.facts, read.points, read.why) != (
+            parse_at_height = None if asked is None else self.read_at
+            parsed = self.read(body) if parse_at_height is None else parse_at_height(body, asked or 0)
+            if before is None or (parsed.facts, parsed.points, parsed.why) != (
                 before.facts,
                 before.points,
                 before.why,
             ):
-                return _bounded_reading(read)
-            return Reading(before.facts, before.points, _wall(read), read.since, before.why, read.error)
+                return _bounded_reading(parsed)
+            return Reading(
+                before.facts, before.points, _bounded_wall_s(parsed), parsed.since, before.why, parsed.error
+            )
         except InvalidResponse:
             raise
-        except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:
-            raise InvalidResponse(f"its response cannot be parsed: {str(why)[:MAX_TEXT_LENGTH]}") from None
+        except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as error:
+            raise InvalidResponse(f"its response cannot be parsed: {str(error)[:MAX_TEXT_LENGTH]}") from None
 
 
-def _bounded_reading(read: Reading) -> Reading:
-    facts, points, why = {}, {}, read.why
-    for name, value in read.facts.items():
+def _bounded_reading(reading: Reading) -> Reading:
+    """Limit the size of a reading's facts and points. An invalid fact is dropped, and ``why`` says so."""
+    facts, points, why = {}, {}, reading.why
+    for name, value in reading.facts.items():
         try:
             facts[name] = value if type(value) is str and is_peer_fact(name) else _bounded(value)
-            if name in read.points:
-                points[name] = _points(read.points[name])
-        except InvalidResponse as impossible:
+            if name in reading.points:
+                points[name] = _bounded_points(reading.points[name])
+        except InvalidResponse as error:
             facts.pop(name, None)
-            why = why or f"{name} is {impossible}"
-    for name in read.points.keys() - read.facts.keys():
-        points[name] = _points(read.points[name])
-    return Reading(facts, points, _wall(read), read.since, why[:MAX_TEXT_LENGTH], read.error)
+            why = why or f"{name} is {error}"
+    for name in reading.points.keys() - reading.facts.keys():
+        points[name] = _bounded_points(reading.points[name])
+    return Reading(
+        facts, points, _bounded_wall_s(reading), reading.since, why[:MAX_TEXT_LENGTH], reading.error
+    )
 
 
-def _wall(read: Reading) -> float | None:
-    return None if read.wall_s is None else float(_bounded(read.wall_s))
+def _bounded_wall_s(reading: Reading) -> float | None:
+    return None if reading.wall_s is None else float(_bounded(reading.wall_s))
 
 
 _presets: dict[str, Observer] = {}
@@ -133,20 +138,20 @@ def _bounded(value: Any) -> Any:
     raise InvalidResponse(f"of the unsupported type {type(value).__name__}")
 
 
-def _points(points: list[list[Any]]) -> list[Any]:
+def _bounded_points(points: list[list[Any]]) -> list[Any]:
     """Return the latest (height, hash) pairs, each limited in size for the journal.
 
     Every node reports dozens of points per sample, and nearly all are valid. Checking them inline instead of
     with a function call each halves the cost of a sample.
     """
     return [
-        [p[0], p[1]]
-        if type(p[0]) is int
-        and -MAX_NUMBER < p[0] < MAX_NUMBER
-        and type(p[1]) is str
-        and len(p[1]) <= MAX_TEXT_LENGTH
-        else _bounded(list(p))
-        for p in points[-MAX_POINTS:]
+        [point[0], point[1]]
+        if type(point[0]) is int
+        and -MAX_NUMBER < point[0] < MAX_NUMBER
+        and type(point[1]) is str
+        and len(point[1]) <= MAX_TEXT_LENGTH
+        else _bounded(list(point))
+        for point in points[-MAX_POINTS:]
     ]
 
 

@@ -28,8 +28,8 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
             return explain_missing(items[0], name, definition["point"], height)
         paths = [definition["each"]]
     present = dict(islice(_walk(document), _MAX_PATHS))
-    kinds = (list, dict) if wants_list else (str, int, float)
-    candidates = [path for path, value in present.items() if isinstance(value, kinds)]
+    value_types = (list, dict) if wants_list else (str, int, float)
+    candidates = [path for path, value in present.items() if isinstance(value, value_types)]
     for path in paths:
         value = find(document, path, height)
         if value is None and path in present:
@@ -37,8 +37,8 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
         if value is None:
             return f"the response has no '{path}'", nearest(path, candidates) or nearest(name, candidates)
         if isinstance(value, dict) and not wants_list:
-            inside = [one for one in candidates if one.startswith(f"{path}.")]
-            return f"'{path}' is a mapping, not a single value", nearest(name, inside)
+            nested_paths = [candidate for candidate in candidates if candidate.startswith(f"{path}.")]
+            return f"'{path}' is a mapping, not a single value", nearest(name, nested_paths)
     return facts.read(document, {name: definition}, height).why, ""
 
 
@@ -50,16 +50,19 @@ def nearest_series(selector: str, metrics: str) -> str:
 
 
 def nearest(wanted: str, paths: Iterable[str]) -> str:
-    """Return the most similar path, or an empty string. The last segment counts most."""
+    """Return the path most similar to ``wanted``, or an empty string. The last segment counts most."""
     score, best = max(((_similarity(wanted, path), path) for path in paths), default=(0.0, ""))
     return best if score >= _MIN_SIMILARITY else ""
 
 
 def _similarity(expected: str, path: str) -> float:
+    """Score two paths from 0 to 1: three quarters by their last segments, one by their whole text."""
     normalized = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (expected, path)]
     short, long = sorted((text.rpartition(".")[2] for text in normalized), key=len)
-    last = max(SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0)
-    return 0.75 * last + 0.25 * SequenceMatcher(None, normalized[0], normalized[1]).ratio()
+    last_segment_score = max(
+        SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0
+    )
+    return 0.75 * last_segment_score + 0.25 * SequenceMatcher(None, normalized[0], normalized[1]).ratio()
 
 
 def _walk(document: Any) -> Iterator[tuple[str, Any]]:

@@ -38,7 +38,7 @@ def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
     absent = _ABSENT.fullmatch(text)
     match = _SERIES.fullmatch((absent[1] if absent else text).strip())
-    series = None if match is None else _series(match[1], match[2])
+    series = None if match is None else _parse_series(match[1], match[2])
     if match is None or series is None or (absent and match[3]):
         raise InvalidSelector(
             f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
@@ -48,26 +48,32 @@ def parse_selector(text: str) -> tuple[str, Labels, str | None]:
 
 
 def _unquoted(text: str) -> str:
-    return re.sub(r"\\.", lambda m: _ESCAPED.get(m[0], m[0]), text[1:-1]) if text[0] == '"' else text
+    """Remove the quotes and escapes of a quoted name or label value; other text is unchanged."""
+    return (
+        re.sub(r"\\.", lambda escape: _ESCAPED.get(escape[0], escape[0]), text[1:-1])
+        if text[0] == '"'
+        else text
+    )
 
 
-def _series(name: str | None, braces: str | None) -> tuple[str, Labels] | None:
+def _parse_series(name: str | None, braces: str | None) -> tuple[str, Labels] | None:
     """Parse a series, whose name is before its braces or inside them. Return None if it is malformed."""
-    text, labels, at = braces or "", {}, 0
-    while at < len(text.rstrip()):
-        match = _LABEL.match(text, at)
+    text, labels, position = braces or "", {}, 0
+    while position < len(text.rstrip()):
+        match = _LABEL.match(text, position)
+        # match[1] is a label name, and match[2] its value. A quoted item without a value is the metric name.
         if match is None or (match[2] is None and (name or match[1][0] != '"')):
             return None
         if match[2] is None:
             name = _unquoted(match[1])
         else:
             labels[_unquoted(match[1])] = _unquoted(match[2])
-        at = match.end()
+        position = match.end()
     name = name or labels.pop("__name__", None)
     return (name, labels) if name else None
 
 
-def _legacy(name: str) -> str:
+def _legacy_name(name: str) -> str:
     """Spell a name as exporters do for a client that has not asked for quoted names."""
     return re.sub(r"^[0-9]|[^a-zA-Z0-9_:]", "_", name)
 
@@ -77,25 +83,31 @@ class _Scrape:
 
     def __init__(self, body: str) -> None:
         self._series: dict[str, list[tuple[Labels, str]]] = {}
-        self._families = {_legacy(_unquoted(name)) for name in _TYPE.findall(body)}
+        self._families = {_legacy_name(_unquoted(name)) for name in _TYPE.findall(body)}
         self._is_malformed = False
         for line in body.split("\n"):
             match = _LINE.match(line)
-            if match and (series := _series(match[1], match[2])):
-                self._series.setdefault(_legacy(series[0]), []).append((series[1], match[3]))
+            if match and (series := _parse_series(match[1], match[2])):
+                self._series.setdefault(_legacy_name(series[0]), []).append((series[1], match[3]))
             elif line.strip() and not line.lstrip().startswith("#"):
                 self._is_malformed = True
 
     def matches(self, name: str, chosen: Labels) -> list[tuple[Labels, str]]:
         """Return the labels and value of each series that has this name and these labels."""
-        named = self._series.get(_legacy(name), ())
-        return [one for one in named if all(_label(one[0], key) == value for key, value in chosen.items())]
+        named = self._series.get(_legacy_name(name), ())
+        return [
+            series
+            for series in named
+            if all(_label(series[0], key) == value for key, value in chosen.items())
+        ]
 
     def lacks(self, name: str, chosen: Labels) -> bool | None:
         """Determine whether no series matches; None if the response is no evidence of that."""
         if self._family_matches(name, chosen):
             return False
-        has_samples = any(_NUMBER.fullmatch(value) for of in self._series.values() for _, value in of)
+        has_samples = any(
+            _NUMBER.fullmatch(value) for samples in self._series.values() for _, value in samples
+        )
         return True if (self._families or has_samples) and not self._is_malformed else None
 
     def near_miss(self, name: str, chosen: Labels, selectors: Collection[tuple[str, Labels]]) -> str:
@@ -104,72 +116,89 @@ class _Scrape:
         A series that one of the query's ``selectors`` spells out is known to their author, so it is excluded.
         """
         if series := self._family_matches(name, {}):
-            specific = (selector for selector in selectors if selector[1].keys() >= chosen.keys())
-            known = [one for selector in specific for one in self._family_matches(*selector)]
-            near = (one for one in series if one not in known and labels_resemble(chosen, one[0]))
-            return next((name + _format_labels([one]) for one in near), "")
-        name, family = _legacy(name), family_of(_legacy(name))
+            specific_selectors = (selector for selector in selectors if selector[1].keys() >= chosen.keys())
+            selected = [
+                candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
+            ]
+            near_misses = (
+                candidate
+                for candidate in series
+                if candidate not in selected and labels_resemble(chosen, candidate[0])
+            )
+            return next((name + _format_labels([candidate]) for candidate in near_misses), "")
+        name, family = _legacy_name(name), family_of(_legacy_name(name))
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
             return ""
-        names = {_legacy(other) for other, _ in selectors}
+        names = {_legacy_name(other) for other, _ in selectors}
         names |= {family_of(other) for other in names if other in self._series}
         return resembling_name(name, frozenset({*self._families, *self._series} - names))
 
-    def _family_matches(self, name: str, chosen: Labels) -> list[tuple[Labels, str]]:
-        suffixes = FAMILY_SUFFIXES if _legacy(name) in self._families else ()
-        return [one for suffix in ("", *suffixes) for one in self.matches(name + suffix, chosen)]
+    def _family_matches(self, name: str, labels: Labels) -> list[tuple[Labels, str]]:
+        """Return the matching series, including suffixed ones (``_total`` …) if ``name`` is a family."""
+        suffixes = FAMILY_SUFFIXES if _legacy_name(name) in self._families else ()
+        return [series for suffix in ("", *suffixes) for series in self.matches(name + suffix, labels)]
 
 
 def _label(labels: Labels, name: str) -> str:
-    return labels.get(name) or next((v for k, v in labels.items() if _legacy(k) == _legacy(name)), "")
+    """Return a label's value, also under its legacy spelling, or an empty string."""
+    return labels.get(name) or next(
+        (value for key, value in labels.items() if _legacy_name(key) == _legacy_name(name)), ""
+    )
 
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
-    wanted = {fact: parse_selector(selector) for fact, selector in facts.items()}
-    names = sorted({name for name, _, _ in wanted.values()})
-    selectors = [(name, chosen) for name, chosen, _ in wanted.values()]
+    parsed_selectors = {fact: parse_selector(selector) for fact, selector in facts.items()}
+    names = sorted({name for name, _, _ in parsed_selectors.values()})
+    selectors = [(name, required_labels) for name, required_labels, _ in parsed_selectors.values()]
     absences = {fact for fact, selector in facts.items() if _ABSENT.fullmatch(selector)}
 
     def read(body: str) -> Reading:
-        scrape, why = _Scrape(body), ""
+        scrape, problem = _Scrape(body), ""
         document: dict[str, str | float | bool] = {}
-        for fact, (name, chosen, label) in wanted.items():
-            fits = scrape.matches(name, chosen)
-            values = {labels.get(label, "") if label else number for labels, number in fits}
+        for fact, (name, required_labels, label) in parsed_selectors.items():
+            matches = scrape.matches(name, required_labels)
+            values = {labels.get(label, "") if label else number for labels, number in matches}
             if fact in absences:
-                if (is_absent := scrape.lacks(name, chosen)) is None:
-                    why = why or NOT_METRICS
-                elif is_absent and (near := scrape.near_miss(name, chosen, selectors)):
-                    why = why or (
-                        f"'{facts[fact]}' may be a misspelling of {near}: correct it, "
+                if (is_absent := scrape.lacks(name, required_labels)) is None:
+                    problem = problem or NOT_METRICS
+                elif is_absent and (near_miss := scrape.near_miss(name, required_labels, selectors)):
+                    problem = problem or (
+                        f"'{facts[fact]}' may be a misspelling of {near_miss}: correct it, "
                         "or select that series in another fact of this query"
                     )
                 else:
                     document[fact] = is_absent
-            elif len(fits) > 1 and (label is None or len(values) > 1):
-                why = (
-                    why
-                    or f"{len(fits)} series match '{facts[fact]}': add labels to select one, "
-                    f"as in {_format_labels(fits)}"
+            elif len(matches) > 1 and (label is None or len(values) > 1):
+                problem = (
+                    problem
+                    or f"{len(matches)} series match '{facts[fact]}': add labels to select one, "
+                    f"as in {_format_labels(matches)}"
                 )
             elif values:
                 document[fact] = values.pop() if label else _number(values.pop())
         if not document:
-            return Reading({}, why=why or f"the metrics endpoint has no series {', '.join(names)}"[:200])
+            return Reading({}, why=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200])
         reading = read_facts(document, {fact: fact for fact in facts})
-        return Reading(reading.facts, {}, reading.wall_s, reading.since, why or reading.why)
+        return Reading(reading.facts, {}, reading.wall_s, reading.since, problem or reading.why)
 
-    keep = {_legacy(name) for name in names}
+    keep = {_legacy_name(name) for name in names}
     if absences:  # every line that could hide the series, and the evidence that these are metrics
-        keep |= {"{", " ", "\t", "# TYPE ", *(family_of(_legacy(wanted[fact][0])) for fact in absences)}
+        keep |= {
+            "{",
+            " ",
+            "\t",
+            "# TYPE ",
+            *(family_of(_legacy_name(parsed_selectors[fact][0])) for fact in absences),
+        }
     elif any(selector.lstrip().startswith("{") for selector in facts.values()):
         keep.add("{")
     return Observer(path, port, path, read, tuple(facts), request={"keep": sorted(keep)})
 
 
-def _format_labels(fits: list[tuple[Labels, str]]) -> str:
-    return "{" + ", ".join(f'{k}="{v}"' for k, v in fits[0][0].items())[:80] + "}"
+def _format_labels(series: list[tuple[Labels, str]]) -> str:
+    """Format the labels of the first series as ``{key="value"}``, truncated for a message."""
+    return "{" + ", ".join(f'{key}="{value}"' for key, value in series[0][0].items())[:80] + "}"
 
 
 def _number(text: str) -> float | int:

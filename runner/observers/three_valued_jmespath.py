@@ -47,6 +47,7 @@ def evaluate(expression: Node, document: Any, *, partial: bool = False) -> Any:
 
 
 def _truth(value: Any) -> bool | None:
+    """Return a value's JMESPath truth, or None if the value is unknown."""
     return None if value is None else value is not False and value not in ("", [], {})
 
 
@@ -56,6 +57,7 @@ def _is_null(node: Node) -> bool:
 
 
 def _is_condition(node: Node) -> bool:
+    """Return whether an expression tests something, as opposed to selecting a value."""
     if node["type"] in ("or_expression", "pipe"):
         return any(map(_is_condition, node["children"]))
     if node["type"] == "function_expression":
@@ -64,20 +66,23 @@ def _is_condition(node: Node) -> bool:
 
 
 def _with_operands(node: Node, operands: list[Any]) -> Node:
-    return {**node, "children": [{"type": "literal", "value": one} for one in operands]}
+    """Return a copy of a syntax node with its children replaced by already evaluated values."""
+    return {**node, "children": [{"type": "literal", "value": operand} for operand in operands]}
 
 
 class _Interpreter(TreeInterpreter):
     incomplete = False
     """Whether a filter dropped an item for which its condition is unknown."""
 
-    def _unknown(self, value: Any) -> bool:
+    def _is_unknown(self, value: Any) -> bool:
+        """Return whether a value is missing, or is a list that has or may lack an unknown item."""
         return value is None or (isinstance(value, list) and (self.incomplete or None in value))
 
     def visit_comparator(self, node: Node, value: Any) -> Any:
+        """Compare two values. An unknown operand makes the result unknown, unless compared with null."""
         operands = [self.visit(child, value) for child in node["children"]]
-        explicit = any(map(_is_null, node["children"])) and not self.incomplete
-        if not explicit and any(map(self._unknown, operands)):
+        compares_with_null = any(map(_is_null, node["children"])) and not self.incomplete
+        if not compares_with_null and any(map(self._is_unknown, operands)):
             return None
         try:
             return super().visit_comparator(_with_operands(node, operands), value)
@@ -85,8 +90,9 @@ class _Interpreter(TreeInterpreter):
             return None
 
     def visit_function_expression(self, node: Node, value: Any) -> Any:
+        """Call a function. An unknown argument makes the result unknown, unless the function handles null."""
         operands = [self.visit(child, value) for child in node["children"]]
-        if node["value"] not in _NULL_AWARE_FUNCTIONS and any(map(self._unknown, operands)):
+        if node["value"] not in _NULL_AWARE_FUNCTIONS and any(map(self._is_unknown, operands)):
             return None
         return super().visit_function_expression(_with_operands(node, operands), value)
 
@@ -95,6 +101,7 @@ class _Interpreter(TreeInterpreter):
         return None if truth is None else not truth
 
     def visit_and_expression(self, node: Node, value: Any) -> Any:
+        """Evaluate ``&&``. With an unknown left side, the result is known only if the right is false."""
         left = self.visit(node["children"][0], value)
         if _truth(left) is False:
             return left
@@ -102,6 +109,7 @@ class _Interpreter(TreeInterpreter):
         return right if left is not None or right is False else None
 
     def visit_or_expression(self, node: Node, value: Any) -> Any:
+        """Evaluate ``||``. An unknown condition stays unknown, but a missing field takes the default."""
         first, second = node["children"]
         left = self.visit(first, value)
         if _truth(left):
@@ -114,11 +122,13 @@ class _Interpreter(TreeInterpreter):
         return None if _is_condition(first) else right
 
     def visit_projection(self, node: Node, value: Any) -> Any:
+        """Evaluate a projection. It is unknown, not empty, if the list has items but none has the field."""
         result = super().visit_projection(node, value)
         no_item_has_it = result == [] and self.visit(node["children"][0], value)
         return None if no_item_has_it else result
 
     def visit_filter_projection(self, node: Node, value: Any) -> Any:
+        """Filter a list, and set ``incomplete`` if the condition is unknown for an item."""
         source, projection, condition = node["children"]
         items = self.visit(source, value)
         if not isinstance(items, list):
@@ -128,5 +138,5 @@ class _Interpreter(TreeInterpreter):
             self.incomplete = True
             if True not in truths:
                 return None
-        chosen = (self.visit(projection, item) for item, truth in zip(items, truths, strict=True) if truth)
-        return [one for one in chosen if one is not None]
+        projected = (self.visit(projection, item) for item, truth in zip(items, truths, strict=True) if truth)
+        return [result for result in projected if result is not None]

@@ -33,7 +33,7 @@ def to_scalar(value: Any, *, fractions: bool = True) -> Any:
     InvalidValue.
     """
     if isinstance(value, str):
-        return _of_text(value, fractions)
+        return _parse_text(value, fractions)
     if isinstance(value, float) and not math.isfinite(value):
         raise InvalidValue(f"is not a finite number ({value})")
     if isinstance(value, int | float) and not isinstance(value, bool) and abs(value) >= MAX_NUMBER:
@@ -42,7 +42,8 @@ def to_scalar(value: Any, *, fractions: bool = True) -> Any:
     return len(value) if isinstance(value, list | dict) else value
 
 
-def _of_text(text: str, fractions: bool) -> Any:
+def _parse_text(text: str, fractions: bool) -> Any:
+    """Convert text that spells a boolean or a number of at most 64 bits; return other text unchanged."""
     if text in ("true", "false"):
         return text == "true"
     if _WHOLE.match(text) and len(text) <= 20:
@@ -73,7 +74,7 @@ def parse_timestamp(value: Any) -> float | None:
     if isinstance(number, int | float) and not isinstance(number, bool):
         if abs(number) < MIN_UNIX_TIME_S:
             return None
-        return number / next(unit for below, unit in _UNITS if abs(number) < below)
+        return number / next(divisor for upper_bound, divisor in _UNITS if abs(number) < upper_bound)
     try:
         parsed = datetime.fromisoformat(str(value))
         seconds = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()

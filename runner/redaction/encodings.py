@@ -24,23 +24,24 @@ def decoded(text: str) -> tuple[str, Sequence[int]]:
     """
     parts: list[str] = []
     offsets: list[int] = []
-    done = 0
+    consumed = 0
     for match in _ESCAPE.finditer(text):
         start = match.start()
-        if start > done:
-            parts.append(text[done:start])
-            offsets += range(done, start)
-        value, done = _value(match), match.end()
+        if start > consumed:
+            parts.append(text[consumed:start])
+            offsets += range(consumed, start)
+        value, consumed = _decode_escape(match), match.end()
         if value and not (value == " " and parts and parts[-1].endswith(" ")):
             parts.append(value)
             offsets += [start] * len(value)
-    if not done:
+    if not consumed:
         return text, range(len(text) + 1)
-    offsets += range(done, len(text) + 1)
-    return "".join(parts) + text[done:], offsets
+    offsets += range(consumed, len(text) + 1)
+    return "".join(parts) + text[consumed:], offsets
 
 
-def _value(match: re.Match[str]) -> str:
+def _decode_escape(match: re.Match[str]) -> str:
+    """Return the canonical text for one match of ``_ESCAPE``; lone backslashes give an empty string."""
     kind = match.lastgroup
     if kind is None:
         return ""

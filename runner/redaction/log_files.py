@@ -25,25 +25,32 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
     shifts = {}
     for path in sorted(folder.rglob("*")) if REGISTRY else ():
         with suppress(OSError):
-            if path.is_file() and not path.is_symlink() and any(REGISTRY.text(b) != b for b in _blocks(path)):
+            if (
+                path.is_file()
+                and not path.is_symlink()
+                and any(REGISTRY.text(block) != block for block in _blocks(path))
+            ):
                 shifts[str(path)] = _rewrite(path)
     return shifts
 
 
 def _rewrite(path: Path) -> Shifts:
+    """Replace a log with its redacted copy, and return how its lines moved. On failure, delete the log."""
     shifts: Shifts = []
     temporary = path.with_name(f".{path.name}.redacted")
     try:
         with temporary.open("xb") as file:
-            read = 0
+            bytes_read = 0
             for block in _blocks(path):
-                old, new = (text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block)))
-                ends = zip(_line_ends(old, read), _line_ends(new, file.tell()), strict=False)
-                for before, after in ends:
-                    if after - before != (shifts[-1][1] if shifts else 0):
-                        shifts.append((before, after - before))
-                read += len(old)
-                file.write(new)
+                original, redacted = (
+                    text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block))
+                )
+                ends = zip(_line_ends(original, bytes_read), _line_ends(redacted, file.tell()), strict=False)
+                for old_end, new_end in ends:
+                    if new_end - old_end != (shifts[-1][1] if shifts else 0):
+                        shifts.append((old_end, new_end - old_end))
+                bytes_read += len(original)
+                file.write(redacted)
         shutil.copymode(path, temporary)
         temporary.replace(path)
     except OSError:
@@ -53,10 +60,12 @@ def _rewrite(path: Path) -> Shifts:
 
 
 def _line_ends(data: bytes, start: int) -> Iterator[int]:
+    """Yield ``start``, then the file offset of each line's end in ``data``, which begins at ``start``."""
     return accumulate(map(len, data.splitlines(keepends=True)), initial=start)
 
 
 def _blocks(path: Path) -> Iterator[str]:
+    """Yield a file's text in large blocks, each extended to the end of its line unless that is very long."""
     with path.open("rb") as file:
         while block := file.read(_BLOCK):
             yield (block + file.readline(_BLOCK)).decode(errors="surrogateescape")

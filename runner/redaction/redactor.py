@@ -48,7 +48,7 @@ class Redactor:
 
     def add(self, secrets: Any) -> None:
         """Add a secret, or all values in nested mappings and lists."""
-        for secret in set(_values(secrets)) - self._added - {""}:
+        for secret in set(_secret_strings(secrets)) - self._added - {""}:
             self._added.add(secret)
             self._index(secret, word=True)
             # A secret that contains something like an escape decodes differently once it is escaped itself.
@@ -57,6 +57,7 @@ class Redactor:
                 self._index(form, word=False)
 
     def _index(self, text: str, *, word: bool) -> None:
+        """Index a form of a secret and its fragments. With ``word``, a short form must be a whole word."""
         for form in {text, decoded(text)[0]} - {"", " "}:
             self._whole.add(form)
             if len(form) < FRAGMENT:
@@ -72,8 +73,10 @@ class Redactor:
         """Redact an identifier. Only long matches with a secret are replaced."""
         if len(text) < UNAMBIGUOUS or _NUMBER.fullmatch(text):
             return text
-        spans = [(a, b) for a, b in self._spans(text) if b - a >= UNAMBIGUOUS]
-        return _masked(text, [(a, b) for a, b in spans if fragments or text[a:b] in self._whole])
+        spans = [(start, end) for start, end in self._spans(text) if end - start >= UNAMBIGUOUS]
+        return _masked(
+            text, [(start, end) for start, end in spans if fragments or text[start:end] in self._whole]
+        )
 
     def document(self, text: str) -> str:
         """Redact a response that is still to be parsed.
@@ -84,27 +87,31 @@ class Redactor:
         if not self._spans(text):
             return text
         if _JSON_START.match(text):
-            return _JSON_TOKEN.sub(self._token, text)
-        return "\n".join(map(self._line, text.split("\n")))
+            return _JSON_TOKEN.sub(self._redact_json_token, text)
+        return "\n".join(map(self._redact_line, text.split("\n")))
 
-    def _token(self, match: re.Match[str]) -> str:
+    def _redact_json_token(self, match: re.Match[str]) -> str:
+        """Redact one JSON token. ``match[1]`` is a string's content; it is None for an unquoted token."""
         if match[1] is None:
-            return self._value(match[0]) if match[0] not in ("true", "false", "null") else match[0]
+            return self._redact_value(match[0]) if match[0] not in ("true", "false", "null") else match[0]
         is_key = match[2].endswith(":") and bool(re.fullmatch(r"[a-z][a-zA-Z_]*", match[1]))
-        return f'"{self.name(match[1]) if is_key else self._value(match[1])}{match[2]}'
+        return f'"{self.name(match[1]) if is_key else self._redact_value(match[1])}{match[2]}'
 
-    def _line(self, line: str) -> str:
+    def _redact_line(self, line: str) -> str:
+        """Redact a line of text. In a Prometheus sample, the value is kept and the name is an identifier."""
         if metric := _METRIC.fullmatch(line):
-            return self.name(metric[1]) + _JSON_TOKEN.sub(self._token, metric[2]) + metric[3]
-        return self._value(line)
+            return self.name(metric[1]) + _JSON_TOKEN.sub(self._redact_json_token, metric[2]) + metric[3]
+        return self._redact_value(line)
 
-    def _value(self, text: str) -> str:
+    def _redact_value(self, text: str) -> str:
+        """Redact a value of a response. Numbers are kept, and hashes are treated as identifiers."""
         if _NUMBER.fullmatch(text):
             return text
         is_hash = len(text) >= 2 * UNAMBIGUOUS and text.isalnum()
         return self.name(text) if is_hash else self.text(text)
 
     def _spans(self, text: str) -> list[Span]:
+        """Return the merged ranges of ``text`` that hold secrets, either literally or escaped."""
         if not self._whole:
             return []
         spans = list(self._matches(text))
@@ -114,18 +121,24 @@ class Redactor:
         return _merged(_whole_escapes(text, *span) for span in spans)
 
     def _matches(self, text: str) -> Iterator[Span]:
+        """Yield the ranges of literal matches: fragments of long secrets, then whole short secrets.
+
+        Only every ``_STRIDE``-th position is tested for an anchor, and fragments are sought around the hits.
+        """
         anchors = self._anchors
-        hits = [i for i in range(0, len(text), _STRIDE) if text[i : i + _ANCHOR] in anchors]
-        starts = (i for hit in hits for i in range(max(0, hit - _STRIDE + 1), hit + 1))
+        anchor_hits = [i for i in range(0, len(text), _STRIDE) if text[i : i + _ANCHOR] in anchors]
+        starts = (i for hit in anchor_hits for i in range(max(0, hit - _STRIDE + 1), hit + 1))
         fragments = ((i, i + FRAGMENT) for i in starts if text[i : i + FRAGMENT] in self._fragments)
         for start, end in _merged(fragments):
             if text[start:end] in self._whole or not _is_ordinary(text[start:end]):
                 yield start, end
-        for form, word in self._short.items():
+        for form, is_whole_word in self._short.items():
             start = text.find(form)
             while start >= 0:
                 end = start + len(form)
-                if not (word and (text[start - 1 : start].isalnum() or text[end : end + 1].isalnum())):
+                if not (
+                    is_whole_word and (text[start - 1 : start].isalnum() or text[end : end + 1].isalnum())
+                ):
                     yield start, end
                 start = text.find(form, start + 1)
 
@@ -149,6 +162,7 @@ def _whole_escapes(text: str, start: int, end: int) -> Span:
 
 
 def _is_escaped(text: str, index: int) -> bool:
+    """Return whether an odd number of backslashes precedes the character at ``index``."""
     first = index
     while first and text[first - 1] == "\\":
         first -= 1
@@ -156,6 +170,7 @@ def _is_escaped(text: str, index: int) -> bool:
 
 
 def _merged(spans: Iterable[Span]) -> list[Span]:
+    """Sort spans, and join those that overlap or touch."""
     merged: list[Span] = []
     for start, end in sorted(spans):
         if merged and start <= merged[-1][1]:
@@ -166,19 +181,21 @@ def _merged(spans: Iterable[Span]) -> list[Span]:
 
 
 def _masked(text: str, spans: Iterable[Span]) -> str:
-    parts, done = [], 0
+    """Replace each of the sorted spans with ``MASK``. A span may extend beyond the text."""
+    parts, consumed = [], 0
     for start, end in spans:
         if start < len(text):
-            parts += [text[done:start], MASK]
-            done = end
-    return "".join(parts) + text[done:]
+            parts += [text[consumed:start], MASK]
+            consumed = end
+    return "".join(parts) + text[consumed:]
 
 
-def _values(secrets: Any) -> Iterator[str]:
+def _secret_strings(secrets: Any) -> Iterator[str]:
+    """Yield the scalars in nested mappings and lists as text, except None and booleans."""
     if isinstance(secrets, Mapping):
         secrets = list(secrets.values())
     if isinstance(secrets, list | tuple):
         for value in secrets:
-            yield from _values(value)
+            yield from _secret_strings(value)
     elif secrets is not None and not isinstance(secrets, bool):
         yield str(secrets).strip()

@@ -42,21 +42,25 @@ def incident_lines(verdict: Entry) -> list[str]:
     texts, quoted = [], list(verdict.get("reasons", ()))
     for incident in verdict.get("incidents", ()):
         line = incident.get("log_line", "")
-        is_new = line and not any(line in text for text in quoted)
-        texts.append(clean(f"{incident['text']}: {line}" if is_new else incident["text"]))
+        is_unquoted = line and not any(line in text for text in quoted)
+        texts.append(clean(f"{incident['text']}: {line}" if is_unquoted else incident["text"]))
         quoted.append(line)
-    more = len(texts) - MAX_INCIDENTS
-    if more <= 0:
+    omitted_count = len(texts) - MAX_INCIDENTS
+    if omitted_count <= 0:
         return texts
-    only_crashes = all(one["kind"] == "crash" for one in verdict["incidents"][MAX_INCIDENTS:])
-    rest = f"{count(more, 'more node')} crashed" if only_crashes else count(more, "more incident")
+    only_crashes = all(omitted["kind"] == "crash" for omitted in verdict["incidents"][MAX_INCIDENTS:])
+    rest = (
+        f"{count(omitted_count, 'more node')} crashed"
+        if only_crashes
+        else count(omitted_count, "more incident")
+    )
     return [*texts[:MAX_INCIDENTS], f"{rest} (verdict.json)"]
 
 
 def sections(verdict: Entry) -> list[Section]:
     """Return the statements about what a held run would have caught, and what it did not check."""
-    if why := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
-        return [Section("blind spots", [why], ", ")]
+    if reason := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
+        return [Section("blind spots", [reason], ", ")]
     caught = [phrase for phrase, _ in _phrases(verdict.get("would_have_caught", ()))]
     result = [
         Section("would have caught", caught, "; " if any("," in phrase for phrase in caught) else ", "),
@@ -78,34 +82,41 @@ def not_checked(spots: Iterable[Entry]) -> list[str]:
 def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
     """Return a phrase such as ``a halt after crash`` and the remedy for each defect, whole runs first."""
     by_defect: dict[str, list[Entry]] = {}
-    for entry in sorted(entries, key=lambda e: (e.get("cause") == "unobserved", e["period"] != ALWAYS)):
+    for entry in sorted(
+        entries, key=lambda spot: (spot.get("cause") == "unobserved", spot["period"] != ALWAYS)
+    ):
         by_defect.setdefault(entry["defect"], []).append(entry)
     phrases = []
     for defect, defect_spots in by_defect.items():
         nodes = (
-            [*dict.fromkeys(n for e in defect_spots for n in e["nodes"])]
-            if all(e.get("nodes") for e in defect_spots)
+            [*dict.fromkeys(node for spot in defect_spots for node in spot["nodes"])]
+            if all(spot.get("nodes") for spot in defect_spots)
             else []
         )
-        where = f"at {names(nodes, 3)}" if nodes else ""
-        parts = NOUNS.get(defect, defect), where, _when([entry["period"] for entry in defect_spots])
+        location = f"at {names(nodes, 3)}" if nodes else ""
+        parts = (
+            NOUNS.get(defect, defect),
+            location,
+            _format_periods([entry["period"] for entry in defect_spots]),
+        )
         phrases.append((clean(" ".join(filter(None, parts))), defect_spots[0].get("remedy", "")))
     return phrases
 
 
-def _when(periods: Sequence[str]) -> str:
+def _format_periods(periods: Sequence[str]) -> str:
     """Format periods: ``during or after split or skew, after crash``."""
-    phases: dict[str, set[str]] = {}
+    phases_by_step: dict[str, set[str]] = {}
     for phase, _, step in (period.partition(" ") for period in periods):
-        phases.setdefault(step, set()).add(phase)
-    if "" in phases:
+        phases_by_step.setdefault(step, set()).add(phase)
+    # A period without a step is the whole run, which needs no qualifier.
+    if "" in phases_by_step:
         return ""
-    steps: dict[str, list[str]] = {}
-    for step, step_phases in phases.items():
-        steps.setdefault(" or ".join(sorted(step_phases, reverse=True)), []).append(step)
-    return ", ".join(f"{phase} {_alternatives(step_phases)}" for phase, step_phases in steps.items())
+    steps_by_phases: dict[str, list[str]] = {}
+    for step, step_phases in phases_by_step.items():
+        steps_by_phases.setdefault(" or ".join(sorted(step_phases, reverse=True)), []).append(step)
+    return ", ".join(f"{phase} {_join_with_or(step_names)}" for phase, step_names in steps_by_phases.items())
 
 
-def _alternatives(steps: Sequence[str]) -> str:
+def _join_with_or(steps: Sequence[str]) -> str:
     more = len(steps) - MAX_STEPS
     return " or ".join([*steps[:MAX_STEPS], *([count(more, "more step")] if more > 0 else [])])

@@ -49,9 +49,13 @@ def tidy_table(
     trials: Sequence[Mapping[str, Any]], *, as_written: bool = False
 ) -> tuple[list[str], list[list[object]]]:
     """Return the column names and the unescaped rows. ``as_written`` keeps the spelling of plain numbers."""
-    first, *more = TRIAL
-    names, given = parameter_cells(trials, (*TRIAL, *EXPECTATION, *PROVENANCE), as_written=as_written)
-    return [first, *names, *more, *EXPECTATION, *PROVENANCE], list(_rows(trials, given))
+    scenario_column, *other_trial_columns = TRIAL
+    parameter_columns, parameter_rows = parameter_cells(
+        trials, (*TRIAL, *EXPECTATION, *PROVENANCE), as_written=as_written
+    )
+    return [scenario_column, *parameter_columns, *other_trial_columns, *EXPECTATION, *PROVENANCE], list(
+        _rows(trials, parameter_rows)
+    )
 
 
 def parameter_cells(
@@ -63,10 +67,16 @@ def parameter_cells(
     """
     names = dict.fromkeys(name for item in items for name in item["values"])
     factors = [factor(name, (item["values"].get(name, "") for item in items)) for name in names]
-    columns = [f"parameter_{f.column}" if f.column in ("scenario", *taken) else f.column for f in factors]
-    cells = [{text: _value(f, text, as_written) for text in f.texts} for f in factors]
+    columns = [
+        f"parameter_{parameter.column}" if parameter.column in ("scenario", *taken) else parameter.column
+        for parameter in factors
+    ]
+    cells = [
+        {text: _parameter_cell(parameter, text, as_written) for text in parameter.texts}
+        for parameter in factors
+    ]
     return columns, [
-        [known[item["values"].get(name, "")] for name, known in zip(names, cells, strict=True)]
+        [cell_by_text[item["values"].get(name, "")] for name, cell_by_text in zip(names, cells, strict=True)]
         for item in items
     ]
 
@@ -83,55 +93,71 @@ def escape_formula(value: str) -> str:
     return _FORMULA.sub(r"\1\2'", clean(value))
 
 
-def _rows(trials: Sequence[Mapping[str, Any]], values: Sequence[Sequence[object]]) -> Iterator[list[object]]:
-    for trial, given in zip(trials, values, strict=True):
-        of_trial = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
+def _rows(
+    trials: Sequence[Mapping[str, Any]], parameter_rows: Sequence[Sequence[object]]
+) -> Iterator[list[object]]:
+    """Yield one row per trial and expectation. ``parameter_rows`` has each trial's parameter cells."""
+    for trial, parameter_values in zip(trials, parameter_rows, strict=True):
+        trial_cells = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
         machine = trial["machine"] or {}
-        provenance = [trial["seatrial"], _programs(trial["programs"])]
+        provenance = [trial["seatrial"], _programs_cell(trial["programs"])]
         provenance += [machine.get(name) for name in ("kernel", "name", "processors")]
         provenance += [trial[name] for name in ("started", "took_s", "sha256")]
         for expectation in trial["expectations"] or [None]:
             cells = (
-                _expectation(expectation, trial["verdict"])
+                _expectation_cells(expectation, trial["verdict"])
                 if expectation
                 else [None] * (len(EXPECTATION) - 1)
             )
             reason = expectation["reason"] if expectation else " ".join(trial["reasons"])
-            yield [trial["scenario"], *given, *of_trial, *cells, trial["sampled_s"], *provenance, reason]
+            yield [
+                trial["scenario"],
+                *parameter_values,
+                *trial_cells,
+                *cells,
+                trial["sampled_s"],
+                *provenance,
+                reason,
+            ]
 
 
-def _expectation(expectation: Mapping[str, Any], outcome: str) -> list[object]:
+def _expectation_cells(expectation: Mapping[str, Any], outcome: str) -> list[object]:
     """Return an expectation's cells; ``recovered`` is empty unless trial and result are conclusive."""
     recovered = None
     if expectation["phase"] == "after" and expectation["verdict"] != "unknown" and outcome != "inconclusive":
         recovered = expectation["verdict"] == "held"
-    time = expectation["recovery_s"] if recovered else None
+    recovery_s = expectation["recovery_s"] if recovered else None
     return [
         expectation["name"],
         expectation["phase"],
         expectation["verdict"],
         recovered,
-        time,
+        recovery_s,
         expectation["within_s"],
     ]
 
 
-def _value(of: Factor, given: str, as_written: bool) -> object:
-    number = of.numbers.get(given)
-    if number is not None and as_written and not of.unit:
-        return _Numeral(given)
-    return given if number is None or not of.is_exact else int(number) if number.is_integer() else number
+def _parameter_cell(parameter: Factor, text: str, as_written: bool) -> object:
+    """Return the cell for one value of a parameter: a number if the conversion is exact, else text."""
+    number = parameter.numbers.get(text)
+    if number is not None and as_written and not parameter.unit:
+        return _Numeral(text)
+    return (
+        text if number is None or not parameter.is_exact else int(number) if number.is_integer() else number
+    )
 
 
 def _cell(value: object) -> object:
+    """Prepare a value for CSV: booleans in lower case, and text escaped against formulas."""
     if isinstance(value, bool):
         return "true" if value else "false"
     return escape_formula(value) if isinstance(value, str) and not isinstance(value, _Numeral) else value
 
 
-def _programs(programs: Sequence[Mapping[str, Any]] | None) -> str:
+def _programs_cell(programs: Sequence[Mapping[str, Any]] | None) -> str:
     """Format the node executables as one cell, with their SHA-256 hashes where known."""
-    words = (
-        f"{p['program']} sha256:{p['sha256']}" if p["sha256"] else str(p["program"]) for p in programs or ()
+    entries = (
+        f"{program['program']} sha256:{program['sha256']}" if program["sha256"] else str(program["program"])
+        for program in programs or ()
     )
-    return ", ".join(words)
+    return ", ".join(entries)

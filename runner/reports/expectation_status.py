@@ -33,16 +33,26 @@ class ExpectationStatus:
     """Consumes a run's events and periodically reports the status of its expectations."""
 
     def __init__(self, scenario: Scenario) -> None:
-        applicable = [e for e in scenario.expect if not (scenario.undisturbed and e.phase == "during")]
-        parts = (part for e in applicable for part in _live_parts(e))
+        applicable = [
+            expectation
+            for expectation in scenario.expect
+            if not (scenario.undisturbed and expectation.phase == "during")
+        ]
+        parts = (part for expectation in applicable for part in _live_parts(expectation))
         self._parts = {str(index): part for index, part in enumerate(parts)}
         expect = tuple(replace(part, name=key) for key, part in self._parts.items())
-        self._watch = LiveJudge(replace(scenario, expect=expect))
+        self._judge = LiveJudge(replace(scenario, expect=expect))
         self._units = scenario.network.units
-        windows = (sum(within_and_hold(e, self._units)) for e in scenario.expect if e.phase != "before")
+        windows = (
+            sum(within_and_hold(expectation, self._units))
+            for expectation in scenario.expect
+            if expectation.phase != "before"
+        )
         self._longest_s = max(windows, default=0.0)
-        self._every_s = EVERY_S if sum(len(g.members) for g in scenario.network.groups) > SMALL_NETWORK else 0
-        self._evaluated = -inf
+        self._every_s = (
+            EVERY_S if sum(len(group.members) for group in scenario.network.groups) > SMALL_NETWORK else 0
+        )
+        self._evaluated_at = -inf
         self._waits = WaitNotices()
         self._announced: dict[str, str] = {}
         self._failing_since: dict[str, float] = {}
@@ -50,28 +60,33 @@ class ExpectationStatus:
 
     def feed(self, event: Mapping[str, Any]) -> dict[str, Any] | None:
         """Process one journal event; return a ``standing`` event if one is due."""
-        self._watch.feed(event)
+        self._judge.feed(event)
         now = event["t"]
         self._is_over |= event["event"] == "heal"
-        if self._is_over or event["event"] != "sample" or now - self._evaluated < self._every_s:
+        if self._is_over or event["event"] != "sample" or now - self._evaluated_at < self._every_s:
             return None
-        self._evaluated = now
-        pending = [p for p in self._watch.pending(now) if p.state != "waits"]
-        pending = [p for p in pending if (p.phase, p.state) != ("during", "closed")]
+        self._evaluated_at = now
+        pending = [window for window in self._judge.pending(now) if window.state != "waits"]
+        pending = [window for window in pending if (window.phase, window.state) != ("during", "closed")]
         return {
             "t": now,
             "event": "standing",
-            "notices": [notice for p in pending for notice in self._notices(p, now)],
-            "expectations": [self._row(p, now) for p in pending],
+            "notices": [notice for window in pending for notice in self._notices(window, now)],
+            "expectations": [self._row(window, now) for window in pending],
             "until": self._until(),
         }
 
     def _until(self) -> float | None:
         """Return when the last known window closes, which is the end of the displayed timeline."""
-        ends = [t.end for t in self._watch.history.occurrences.values() if t.end is not None]
+        ends = [
+            occurrence.end
+            for occurrence in self._judge.history.occurrences.values()
+            if occurrence.end is not None
+        ]
         return max(ends) + self._longest_s if ends else None
 
-    def _name(self, pending: Pending) -> str:
+    def _display_name(self, pending: Pending) -> str:
+        """Return an expectation's name, with its fault occurrence in parentheses if that adds something."""
         name = self._parts[pending.name].name
         return (
             name
@@ -80,7 +95,8 @@ class ExpectationStatus:
         )
 
     def _row(self, pending: Pending, now: float) -> dict[str, Any]:
-        name = self._name(pending)
+        """Return a window's row of the ``standing`` event. An announced failure remains ``violated``."""
+        name = self._display_name(pending)
         has_failed = self._announced.get(name) in ("violated", "missed")
         settled = has_failed or (pending.state != "open" and not pending.left_s)
         return {
@@ -96,13 +112,14 @@ class ExpectationStatus:
         }
 
     def _notices(self, pending: Pending, now: float) -> Iterator[Notice]:
-        name, part = self._name(pending), self._parts[pending.name]
+        """Yield the new notices for one window. A violation is announced once it outlasts ``tolerate``."""
+        name, part = self._display_name(pending), self._parts[pending.name]
         if pending.phase == "after":
-            yield from self._recovery(name, pending, now)
+            yield from self._recovery_notices(name, pending, now)
         elif pending.phase == "before" or name in self._announced:
             return
         elif _can_still_occur(part.that):
-            yield from self._waiting(name, pending, now)
+            yield from self._waiting_notices(name, pending, now)
         elif pending.answer is not Answer.VIOLATED or not self._is_faulted(pending, now):
             self._failing_since.pop(name, None)
         else:
@@ -115,43 +132,50 @@ class ExpectationStatus:
         """Return whether a ``during`` fault has taken effect and is not between two flaps."""
         if pending.phase != "during":
             return True
-        history = self._watch.history
+        history = self._judge.history
         delay_s = within_and_hold(self._parts[pending.name], self._units)[0] + EDGE_S
-        spans = [(one.start, one.end or inf) for one in history.occurrences[pending.occurrence].intervals]
-        if spans and (start := max(a for a, _ in spans)) < (end := min(b for _, b in spans)):
+        spans = [
+            (interval.start, interval.end or inf)
+            for interval in history.occurrences[pending.occurrence].intervals
+        ]
+        if spans and (start := max(span_start for span_start, _ in spans)) < (
+            end := min(span_end for _, span_end in spans)
+        ):
             spans = [(start, end)]  # a gradual fault counts once it has reached all its targets
         changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)
         return any(change and change.done + delay_s <= now for change in changes)
 
-    def _recovery(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
-        before = self._announced.get(name)
+    def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
+        """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window."""
+        announced = self._announced.get(name)
         if pending.state == "held":
             self._failing_since.pop(name, None)
-            if before != "met":
+            if announced != "met":
                 self._announced[name] = "met"
-                left = (
+                suffix = (
                     f"; watching for a relapse for {format_duration(pending.left_s)}"
                     if pending.left_s
                     else ""
                 )
-                yield f"{name} is met so far{left}", "good"
-        elif before == "met":
+                yield f"{name} is met so far{suffix}", "good"
+        elif announced == "met":
             # As in the verdict, a brief failure such as a block in transit is no relapse.
             if now - self._failing_since.setdefault(name, now) >= RESOLUTION_S:
                 self._announced[name] = "relapsed"
                 yield f"{name} is no longer met: {pending.reason}", "bad"
-        elif before is None and pending.state == "open":
-            yield from self._waiting(name, pending, now)
-        elif before is None:
+        elif announced is None and pending.state == "open":
+            yield from self._waiting_notices(name, pending, now)
+        elif announced is None:
             is_unknown = pending.answer is Answer.UNKNOWN
             self._announced[name] = "unknown" if is_unknown else "missed"
-            why = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
-            yield f"{name} was not confirmed in time: {why}", "warn" if is_unknown else "bad"
+            reason = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
+            yield f"{name} was not confirmed in time: {reason}", "warn" if is_unknown else "bad"
 
-    def _waiting(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
+    def _waiting_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
+        """Yield a reminder that an expectation is not met yet, if one is due."""
         if pending.answer is not Answer.HELD and self._waits.is_due(name, pending.reason, now):
-            left = f" ({format_duration(pending.left_s)} left)" if pending.left_s else ""
-            yield f"waiting for '{name}'{left}: {pending.reason}", ""
+            time_left = f" ({format_duration(pending.left_s)} left)" if pending.left_s else ""
+            yield f"waiting for '{name}'{time_left}: {pending.reason}", ""
 
 
 def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
@@ -169,4 +193,5 @@ def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
 
 
 def _can_still_occur(expression: That) -> bool:
+    """Return whether a condition waits for an event that may yet happen in its window."""
     return is_cumulative(expression) and awaits_witness(expression)

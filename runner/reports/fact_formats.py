@@ -39,6 +39,7 @@ def json_lines(table: FactTable, *, changes: bool) -> Iterator[str]:
 
 
 def _cell(value: Any) -> str:
+    """Format a value for one cell: a dash for None, JSON for anything but numbers and text."""
     if value is None:
         return "-"
     if type(value) in (int, float):

@@ -29,7 +29,7 @@ class Paint:
         """Apply the named styles (bold, dim, red, green, yellow, cyan)."""
         if not self.on or not styles:
             return text
-        return f"\x1b[{';'.join(_STYLES[s] for s in styles)}m{text}\x1b[0m"
+        return f"\x1b[{';'.join(_STYLES[style] for style in styles)}m{text}\x1b[0m"
 
     def verdict(self, word: str) -> str:
         """Colour a verdict."""
@@ -51,10 +51,10 @@ def wrap(text: str, width: int, *, lines: int | None = None) -> list[str]:
     """Wrap text to ``width`` characters. Beyond ``lines`` lines, if given, truncate with an ellipsis."""
     import textwrap
 
-    broken = textwrap.wrap(clean(text), width, break_long_words=True, break_on_hyphens=False)
-    if lines is None or len(broken) <= lines:
-        return broken
-    return [*broken[: lines - 1], truncate(" ".join(broken[lines - 1 :]), width)]
+    wrapped = textwrap.wrap(clean(text), width, break_long_words=True, break_on_hyphens=False)
+    if lines is None or len(wrapped) <= lines:
+        return wrapped
+    return [*wrapped[: lines - 1], truncate(" ".join(wrapped[lines - 1 :]), width)]
 
 
 def format_timestamp(seconds: float | None) -> str:
@@ -88,7 +88,7 @@ def fault_label(fault: Mapping[str, Any]) -> str:
 def format_names(nodes: Iterable[str], most: int = 6) -> str:
     """Format node names with ranges (``n1–n4 n7``); beyond ``most`` items, add the total instead."""
     items = ranges(map(clean, nodes), "–")
-    words = [word for word, _ in items]
-    if len(words) <= most:
-        return " ".join(words) or "no nodes"
-    return f"{' '.join(words[: most - 1])} … ({sum(size for _, size in items)} in total)"
+    labels = [label for label, _ in items]
+    if len(labels) <= most:
+        return " ".join(labels) or "no nodes"
+    return f"{' '.join(labels[: most - 1])} … ({sum(size for _, size in items)} in total)"

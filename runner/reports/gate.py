@@ -25,20 +25,25 @@ def render_text(
     answer = str(gate["answer"])
     lines = [f"{paint(clean(gate['gate']), 'bold')}: {paint(answer.upper(), 'bold', TONES[answer])}"]
     for reason in headline(gate):
-        broken = wrap(reason, width - 4)
-        lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(broken)]
+        wrapped = wrap(reason, width - 4)
+        lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(wrapped)]
     for text in blind_spots(gate, limit=MAX_BLIND_SPOTS):
         lines += [f"  {'  ' if i else ''}{part}" for i, part in enumerate(wrap(text, width - 4))]
     rule_rows = rules(gate, most=6)
-    size = max((len(name) for name, _, _ in rule_rows), default=0)
+    rule_width = max((len(name) for name, _, _ in rule_rows), default=0)
     lines += [""] if rule_rows else []
     for rule, status, evidence in rule_rows:  # not wrapped, so that logs can be searched by rule
         lines.append(
-            f"  {rule:<{size}}  {paint(f'{status:<14}', _STATUS_TONES.get(status, 'yellow'))}  {evidence}"
+            f"  {rule:<{rule_width}}  "
+            f"{paint(f'{status:<14}', _STATUS_TONES.get(status, 'yellow'))}  {evidence}"
         )
-    rows = [row(one) for one in gate["series"]]
-    name = min(max(len(r[0]) for r in [HEADING, *rows]), max(width - 54, 12))
-    lines += ["", paint(_line(HEADING, name), "dim"), *(_line(row, name) for row in rows)]
+    rows = [row(series) for series in gate["series"]]
+    name_width = min(max(len(cells[0]) for cells in [HEADING, *rows]), max(width - 54, 12))
+    lines += [
+        "",
+        paint(_format_series_line(HEADING, name_width), "dim"),
+        *(_format_series_line(row, name_width) for row in rows),
+    ]
     lines += ["", *(f"  {text}" for text in notes(gate)), f"  details: {clean(directory)}"]
     return "\n".join(lines) + "\n"
 
@@ -61,32 +66,36 @@ def markdown(gate: Mapping[str, Any]) -> str:
 
 
 def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
-    """Describe the incidents that no verdict counted, and at ``limit`` so many blind spots."""
-    incidents = [clean(f"warning: {one['trial']}: {one['text']}") for one in gate.get("incidents", ())]
+    """Describe the incidents that no verdict counted, and the blind spots, of which at most ``limit``."""
+    incidents = [
+        clean(f"warning: {incident['trial']}: {incident['text']}") for incident in gate.get("incidents", ())
+    ]
     spots = gate.get("blind_spots", ())
-    scenarios: dict[str, list[str]] = {}
+    scenarios_by_text: dict[str, list[str]] = {}
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
         for text in not_checked(spot for spot in spots if spot["scenario"] == name):
-            scenarios.setdefault(text, []).append(clean(name))
+            scenarios_by_text.setdefault(text, []).append(clean(name))
     lines = [
-        f"not checked in {names(scenario_names, 3)}: {text}" for text, scenario_names in scenarios.items()
+        f"not checked in {names(scenario_names, 3)}: {text}"
+        for text, scenario_names in scenarios_by_text.items()
     ]
-    unknown = gate.get("not_analysed")
+    not_analysed = gate.get("not_analysed")
     return [
-        *_first(incidents, MAX_INCIDENTS, "more incident"),
-        *_first(lines, limit or len(lines), "more blind spot"),
-        *([clean(f"blind spots were not analysed in {names(unknown, 3)}")] if unknown else []),
+        *_first_with_overflow(incidents, MAX_INCIDENTS, "more incident"),
+        *_first_with_overflow(lines, limit or len(lines), "more blind spot"),
+        *([clean(f"blind spots were not analysed in {names(not_analysed, 3)}")] if not_analysed else []),
     ]
 
 
-def _first(texts: list[str], limit: int, noun: str) -> list[str]:
+def _first_with_overflow(texts: list[str], limit: int, noun: str) -> list[str]:
+    """Return the first ``limit`` texts, and a line that counts the others."""
     return texts[:limit] + (
         [f"… and {count(len(texts) - limit, noun)} in gate.json"] if texts[limit:] else []
     )
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:
-    """Return each rule's name, status and evidence, with at ``most`` so many statements."""
+    """Return each rule's name, status and evidence. ``most`` limits the number of evidence statements."""
     rows = []
     for rule in gate.get("rules", ()):
         shown = rule["evidence"]
@@ -100,8 +109,13 @@ def headline(gate: Mapping[str, Any]) -> list[str]:
     """Return a gate decision's reasons that its rule lines omit, and all caveats of a launch."""
     if gate["answer"] == "launch":
         return list(gate["reasons"])
-    repeated = {t for r in gate.get("rules", ()) if r["status"] != "not applicable" for t in r["evidence"]}
-    return [reason for reason in gate["reasons"] if reason not in repeated]
+    in_rule_lines = {
+        text
+        for rule in gate.get("rules", ())
+        if rule["status"] != "not applicable"
+        for text in rule["evidence"]
+    }
+    return [reason for reason in gate["reasons"] if reason not in in_rule_lines]
 
 
 def row(series: Mapping[str, Any]) -> tuple[str, ...]:
@@ -110,41 +124,46 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     The cells are the name, held trials, confidence interval of the pass rate, slowest median recovery time,
     and its baseline.
     """
-    tried = series["held"] + series["violated"]
+    conclusive = series["held"] + series["violated"]
     low, high = series["holds"]["low"], series["holds"]["high"]
     recoveries = series["recoveries"].values()
     slowest = max(recoveries, key=_slowness, default=None)
-    before = None if slowest is None or "before_s" not in slowest else slowest
+    with_baseline = None if slowest is None or "before_s" not in slowest else slowest
     return (
         clean(series["name"]),
-        f"{series['held']} of {tried}",
-        f"{low:.0%}–{high:.0%}" if tried else "–",
-        _time(slowest, "median_s"),
-        _time(before, "before_s"),
+        f"{series['held']} of {conclusive}",
+        f"{low:.0%}–{high:.0%}" if conclusive else "–",
+        _format_recovery(slowest, "median_s"),
+        _format_recovery(with_baseline, "before_s"),
     )
 
 
 def _slowness(recovery: Mapping[str, Any]) -> float:
+    """Return a recovery's median time for sorting; infinite if the median is "never"."""
     return float("inf") if recovery["median_s"] is None else float(recovery["median_s"])
 
 
-def _time(recovery: Mapping[str, Any] | None, key: str) -> str:
+def _format_recovery(recovery: Mapping[str, Any] | None, key: str) -> str:
     if recovery is None:
         return "–"
     return "never" if recovery[key] is None else format_duration(recovery[key])
 
 
-def _line(row: Sequence[str], name: int) -> str:
-    first, held, holds, recovered, before = row
-    return f"  {truncate(first, name):<{name}}  {held:>9}  {holds:>9}  {recovered:>15}  {before:>8}".rstrip()
+def _format_series_line(row: Sequence[str], name_width: int) -> str:
+    """Align the cells of one series in the terminal's columns."""
+    name, held, pass_rate, recovered, baseline = row
+    return (
+        f"  {truncate(name, name_width):<{name_width}}  "
+        f"{held:>9}  {pass_rate:>9}  {recovered:>15}  {baseline:>8}"
+    ).rstrip()
 
 
 def notes(gate: Mapping[str, Any]) -> list[str]:
     """Return notes on flaky series, unusable trials and the baseline."""
     series = gate["series"]
-    flaky = [clean(s["name"]) for s in series if s["flaky"]]
-    unhealthy = sum(s["unwell"] for s in series)
-    inconclusive = sum(s["inconclusive"] for s in series)
+    flaky = [clean(entry["name"]) for entry in series if entry["flaky"]]
+    unhealthy = sum(entry["unwell"] for entry in series)
+    inconclusive = sum(entry["inconclusive"] for entry in series)
     lines = []
     if flaky:
         lines.append(f"flaky: {', '.join(flaky)}")

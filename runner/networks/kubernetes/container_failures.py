@@ -88,27 +88,29 @@ class ContainerFailures:
         self._pods[pod.uid] = item
         self._teardown.observe(item)
         self._record_creation(item["metadata"])
-        others = list(self._containers(item))
-        for container, spec, status in others:
+        non_nodes = list(self._non_node_containers(item))
+        for container, spec, status in non_nodes:
             history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
             is_outdated = _is_outdated(status, history)
             if is_outdated:
-                history.stopped.add(_id(status))
+                history.stopped.add(_container_id(status))
             self._examine_exits(item, container, status, history)
             if not is_outdated:
                 history.outdated = None
             self._examine_image(pod, spec, status, history)
-        cause = "" if self._teardown.has_begun else self._disruption(item)
+        cause = "" if self._teardown.has_begun else self._disruption_cause(item)
         if cause and pod.uid not in self._disrupted:
             self._disrupted.add(pod.uid)
             for container in [
-                c for c, _, status in others if c.kind != "init" and not _has_succeeded(status)
+                candidate
+                for candidate, _, status in non_nodes
+                if candidate.kind != "init" and not _has_succeeded(status)
             ]:
-                self._fail(container, None, cause)
-        job = _job_uid(item)
+                self._record_failure(container, None, cause)
+        job_uid = _job_uid(item)
         has_succeeded = item.get("status", {}).get("phase") == "Succeeded" and not self._teardown.has_begun
-        if job and not self.sees_jobs and has_succeeded:
-            self._complete(job)
+        if job_uid and not self.sees_jobs and has_succeeded:
+            self._record_job_success(job_uid)
         if is_deleted:
             del self._pods[pod.uid]
 
@@ -117,7 +119,9 @@ class ContainerFailures:
         uid = item["metadata"]["uid"]
         self._record_creation(item["metadata"])
         conditions = {
-            c["type"]: c for c in item.get("status", {}).get("conditions", ()) if c["status"] == "True"
+            condition["type"]: condition
+            for condition in item.get("status", {}).get("conditions", ())
+            if condition["status"] == "True"
         }
         failure = conditions.get("Failed") or conditions.get("FailureTarget")
         if uid in self._finished_jobs or self._teardown.has_begun:
@@ -127,11 +131,13 @@ class ContainerFailures:
         self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
-            for container in [c for c in self._failed[uid] if c.kind == "job"] or [job]:
-                self._fail(container, None, failure.get("message") or failure.get("reason", ""))
+            for container in [
+                failed_container for failed_container in self._failed[uid] if failed_container.kind == "job"
+            ] or [job]:
+                self._record_failure(container, None, failure.get("message") or failure.get("reason", ""))
         elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
             self._finished_jobs[uid] = True
-            self._complete(uid)
+            self._record_job_success(uid)
         elif not (is_deleted or item["spec"].get("suspend")):
             self._active_jobs[uid] = job
 
@@ -142,10 +148,12 @@ class ContainerFailures:
             pod = pods.read(item)
             if pod.leaving or pod.is_held or (_job_uid(item) and self.sees_jobs):
                 continue
-            for container, _, status in self._containers(item):
-                is_due = "running" in status.get("state", {}) or container.kind != "init"
-                is_open = not _has_succeeded(status) and container not in self._failed[container.instance]
-                if container.kind in TASKS and is_due and is_open:
+            for container, _, status in self._non_node_containers(item):
+                has_begun = "running" in status.get("state", {}) or container.kind != "init"
+                has_no_result = (
+                    not _has_succeeded(status) and container not in self._failed[container.instance]
+                )
+                if container.kind in TASKS and has_begun and has_no_result:
                     yield container
 
     def unstarted(self, events: Sequence[Json]) -> Iterator[tuple[Container, str]]:
@@ -153,8 +161,8 @@ class ContainerFailures:
 
         ``events`` are the namespace's. Only they show that a controller cannot create a pod.
         """
-        warnings = sorted((e for e in events if e.get("type") == "Warning"), key=_last_seen)
-        latest = {event["involvedObject"].get("uid"): event for event in warnings}
+        warnings = sorted((warning for warning in events if warning.get("type") == "Warning"), key=_last_seen)
+        latest_warnings = {event["involvedObject"].get("uid"): event for event in warnings}
         for uid, item in self._pods.items():
             pod = pods.read(item)
             if pod.leaving or pod.is_held:
@@ -162,15 +170,22 @@ class ContainerFailures:
             group = self._group_of(pod)
             is_idle = not (pod.containers or pod.init_images or group)
             may_be_node = group is not None and node_container.identify(group, pod) is None
-            for container, spec, status in self._containers(item):
+            for container, spec, status in self._non_node_containers(item):
                 if cause := _start_error(spec, status):
                     yield container, cause
                 elif is_idle and spec["name"] in pod.declared_images:
-                    yield container, f"it has not started: {latest.get(uid, {}).get('message', pod.wrong)}"
+                    yield (
+                        container,
+                        f"it has not started: {latest_warnings.get(uid, {}).get('message', pod.wrong)}",
+                    )
                 elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
                     yield container, "it is not ready: its readiness or startup probe does not pass"
-        refused = {e["involvedObject"].get("uid"): e for e in warnings if e.get("reason") == "FailedCreate"}
-        for uid, event in refused.items():
+        create_failures = {
+            warning["involvedObject"].get("uid"): warning
+            for warning in warnings
+            if warning.get("reason") == "FailedCreate"
+        }
+        for uid, event in create_failures.items():
             if _last_seen(event) > self._last_created.get(uid, ""):
                 kind, name = event["involvedObject"]["kind"], event["involvedObject"]["name"]
                 name = (
@@ -182,88 +197,115 @@ class ContainerFailures:
                 yield container, f"its pod was not created: {event.get('message', '')}"
 
     def _record_creation(self, metadata: Json) -> None:
+        """Record an object's creation time as the latest for each of its controllers, if it is newer."""
         for owner in metadata.get("ownerReferences", ()):
-            before = self._last_created.get(owner["uid"], "")
-            self._last_created[owner["uid"]] = max(before, metadata["creationTimestamp"])
+            previous = self._last_created.get(owner["uid"], "")
+            self._last_created[owner["uid"]] = max(previous, metadata["creationTimestamp"])
 
     def _group_of(self, pod: pods.Pod) -> Group | None:
         if pod.workload[0] == "Job":  # charts often give their Jobs the nodes' labels
             return None
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)
 
-    def _containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
+    def _non_node_containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
         """Yield each container that is not known to be a node, with its specification and its status."""
         pod, job, status = pods.read(item), _job_uid(item), item.get("status", {})
         group = self._group_of(pod)
-        node = node_container.identify(group, pod) if group else None
+        node_container_name = node_container.identify(group, pod) if group else None
         owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload_name
         statuses = {
-            one["name"]: one
+            container_status["name"]: container_status
             for key in ("initContainerStatuses", "containerStatuses")
-            for one in status.get(key, ())
+            for container_status in status.get(key, ())
         }
         for spec in pods.containers_of(item):
             name = spec["name"]
-            kind: ContainerKind = "sidecar" if node else "service"
+            kind: ContainerKind = "sidecar" if node_container_name else "service"
             if name not in pod.declared_images:
                 kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
             elif not pod.comes_back and group is None:
                 kind = "job" if job else "one_shot"
-            if name != node:
+            if name != node_container_name:
                 yield Container(name, kind, job or pod.name, owner), spec, statuses.get(name, {})
 
     def _examine_exits(self, item: Json, container: Container, status: Json, history: _History) -> None:
-        current = status.get("state", {}).get("terminated")
-        records = [r for r in (status.get("lastState", {}).get("terminated"), current) if r]
+        """Record the failures among a container's new exits, except those that Seatrial caused.
+
+        A status shows only the last two instances, so exits that were skipped in between are found by
+        counting restarts.
+        """
+        current_exit = status.get("state", {}).get("terminated")
+        records = [
+            termination
+            for termination in (status.get("lastState", {}).get("terminated"), current_exit)
+            if termination
+        ]
         # The kubelet invents a record without an ID for a container that it no longer finds.
-        fresh = [r for r in records if r.get("containerID") and _id(r) not in history.seen]
-        fresh = list({_id(record): record for record in fresh}.values())
-        history.seen |= set(map(_id, fresh))
-        count = pods.exits_of(status)[0] if fresh else history.exits
-        skipped, history.exits = count - history.exits - len(fresh), max(count, history.exits)
+        new_exits = [
+            termination
+            for termination in records
+            if termination.get("containerID") and _container_id(termination) not in history.seen
+        ]
+        new_exits = list({_container_id(record): record for record in new_exits}.values())
+        history.seen |= set(map(_container_id, new_exits))
+        exit_count = pods.exits_of(status)[0] if new_exits else history.exits
+        skipped, history.exits = exit_count - history.exits - len(new_exits), max(exit_count, history.exits)
         is_restarted = container.kind not in TASKS and _always_restarts(item, container)
         is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
         failures = [
             record
-            for record in fresh
+            for record in new_exits
             if (record["exitCode"] or is_restarted)  # many programs exit with 0 when a probe stops them
             and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
-            and not _was_shut_down(item, container, record, record is current)
+            and not _was_shut_down(item, container, record, record is current_exit)
         ]
         key = item["metadata"]["uid"], container.name
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
-        stopped = self._signalled[key] | history.stopped
-        if skipped > len(stopped - history.seen - {_id(status)}) and not self._teardown.has_begun:
-            self._fail(container, None, "it was restarted, and Kubernetes no longer has its exit code")
+        stopped_by_seatrial = self._signalled[key] | history.stopped
+        if (
+            skipped > len(stopped_by_seatrial - history.seen - {_container_id(status)})
+            and not self._teardown.has_begun
+        ):
+            self._record_failure(
+                container, None, "it was restarted, and Kubernetes no longer has its exit code"
+            )
         for record in failures:
             # No status has shown this instance, so only the signal can show that it was outdated.
             is_stop = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
-            if _id(record) in stopped or (history.outdated is not None and is_stop and record is not current):
+            if _container_id(record) in stopped_by_seatrial or (
+                history.outdated is not None and is_stop and record is not current_exit
+            ):
                 continue
-            self._fail(container, record["exitCode"], self._cause(item, container, record, record is current))
-        if {_id(record) for record in fresh} & history.stopped - self._signalled[key]:
+            self._record_failure(
+                container,
+                record["exitCode"],
+                self._exit_cause(item, container, record, record is current_exit),
+            )
+        if {_container_id(record) for record in new_exits} & history.stopped - self._signalled[key]:
             history.outdated = None  # the kubelet stops only one instance for each upgrade
-        has_succeeded = fresh and not fresh[-1]["exitCode"] and not self._teardown.has_begun
+        has_succeeded = new_exits and not new_exits[-1]["exitCode"] and not self._teardown.has_begun
         if has_succeeded and container.kind in ("init", "one_shot"):
             self._ledger.succeeded(container)
 
     def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
-        before, history.image = history.image, spec["image"]
-        if before != spec["image"] and not before.endswith(pods.HELD):
+        """If an upgrade changed a container's image, expect the kubelet to stop its current instance."""
+        previous_image, history.image = history.image, spec["image"]
+        if previous_image != spec["image"] and not previous_image.endswith(pods.HELD):
             self._flush()
-            history.stopped.add(_id(status))
-            is_gone = _id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
+            history.stopped.add(_container_id(status))
+            is_gone = _container_id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
             history.outdated = status.get("imageID", "") if is_gone else None
 
-    def _cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
+    def _exit_cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
+        """Explain a container's exit: by the runtime's reason or message, or else by its last output."""
         if not record["exitCode"]:
             return "it must keep running: check its command and its liveness probe"
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
             return str(record.get("reason", ""))
         return record.get("message") or self._output(item["metadata"]["name"], container.name, not is_current)
 
-    def _disruption(self, item: Json) -> str:
+    def _disruption_cause(self, item: Json) -> str:
         """Describe why the cluster evicted, preempted, rejected or timed out a pod, if it did."""
         status = item.get("status", {})
         for condition in status.get("conditions", ()):
@@ -278,20 +320,23 @@ class ContainerFailures:
             return "its pod was deleted before it had finished"
         return ""
 
-    def _fail(self, container: Container, code: int | None, text: str) -> None:
+    def _record_failure(self, container: Container, code: int | None, text: str) -> None:
+        """Enter a failure in the ledger. If the container's Job has already completed, resolve it."""
         self._failed[container.instance].add(container)
         has_completed = self._finished_jobs.get(container.instance)
         may_retry = container.kind in TASKS and has_completed is None
         self._ledger.failed(container, code=code, text=text, may_retry=may_retry)
         if has_completed:
-            self._complete(container.instance)
+            self._record_job_success(container.instance)
 
-    def _complete(self, job: str) -> None:
+    def _record_job_success(self, job: str) -> None:
+        """Record that a Job has completed, which resolves the failed attempts of its containers."""
         for container in self._failed[job]:
             self._ledger.succeeded(container)
 
 
-def _id(record: Json) -> str:
+def _container_id(record: Json) -> str:
+    """Return the container ID of a status or a termination record, without the runtime's prefix."""
     return str(record.get("containerID", "")).rpartition("//")[2]
 
 
@@ -326,7 +371,7 @@ def _fails_its_probe(spec: Json, status: Json) -> bool:
 
 def _always_restarts(item: Json, container: Container) -> bool:
     """Check whether the kubelet restarts a long-running container also after an exit with code 0."""
-    spec = next(one for one in pods.containers_of(item) if one["name"] == container.name)
+    spec = next(candidate for candidate in pods.containers_of(item) if candidate["name"] == container.name)
     return bool(spec.get("restartPolicy", item["spec"].get("restartPolicy", "Always")) == "Always")
 
 
@@ -336,16 +381,18 @@ def _has_succeeded(status: Json) -> bool:
 
 def _was_shut_down(item: Json, container: Container, record: Json, is_current: bool) -> bool:
     """Check whether the kubelet stopped a container because its pod was deleted or had finished."""
-    metadata, finished = item["metadata"], record.get("finishedAt")
+    metadata, finished_at = item["metadata"], record.get("finishedAt")
     if record.get("reason") == "OOMKilled":
         return False
     if "deletionTimestamp" in metadata:
         grace = timedelta(seconds=metadata.get("deletionGracePeriodSeconds", 0))
-        requested = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
-        if not finished or datetime.fromisoformat(finished) >= requested:
+        deletion_requested_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
+        if not finished_at or datetime.fromisoformat(finished_at) >= deletion_requested_at:
             return True
     pod, status = pods.read(item), item.get("status", {})
     is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
-    has_exited = {"terminated" in one["state"] for one in status.get("containerStatuses", ())} == {True}
+    has_exited = {
+        "terminated" in container_status["state"] for container_status in status.get("containerStatuses", ())
+    } == {True}
     has_finished = status.get("phase") in pods.TERMINAL_PHASES or (has_exited and not pod.comes_back)
     return is_native_sidecar and is_current and has_finished

@@ -53,16 +53,21 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
         groups[group.name] = pods.nodes_of(pods.matching(all_pods, group.find))
         if not groups[group.name]:
             raise Missing(_no_match_message(group, namespace, all_pods), group=group.name)
-    by_name = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
-    if any(pod.wrong for pod in by_name.values()):
+    pods_by_node = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
+    if any(pod.wrong for pod in pods_by_node.values()):
         raise_if_locked(cluster, namespace)
     for problem in problems(network, groups):
         raise NetworkError(problem)
-    hosts: dict[str, Json] = {}
-    if any(_labels_from_hosts(g, groups[g.name].values()) for g in network.groups):
-        hosts = {i["metadata"]["name"]: i["metadata"].get("labels", {}) for i in cluster.list(NODES)[0]}
-    infos = {g.name: _infos(g, groups[g.name], hosts) for g in network.groups}
-    return DiscoveredPods(infos, by_name, version)
+    labels_by_host: dict[str, Json] = {}
+    if any(_labels_from_hosts(node_group, groups[node_group.name].values()) for node_group in network.groups):
+        labels_by_host = {
+            host["metadata"]["name"]: host["metadata"].get("labels", {}) for host in cluster.list(NODES)[0]
+        }
+    infos = {
+        node_group.name: _node_infos(node_group, groups[node_group.name], labels_by_host)
+        for node_group in network.groups
+    }
+    return DiscoveredPods(infos, pods_by_node, version)
 
 
 def _require_opt_in(cluster: Cluster, namespace: str) -> None:
@@ -70,12 +75,12 @@ def _require_opt_in(cluster: Cluster, namespace: str) -> None:
     if namespace.startswith(SYSTEM_NAMESPACE_PREFIX):
         raise NetworkError(f"'{namespace}' is a Kubernetes system namespace: faults are never injected there")
     try:
-        marks = cluster.get(NAMESPACES, namespace, namespace)["metadata"].get("annotations", {})
+        annotations = cluster.get(NAMESPACES, namespace, namespace)["metadata"].get("annotations", {})
     except ApiError as error:
         if error.status != 404:
             raise
         raise NetworkError(f"there is no namespace '{namespace}' in context '{cluster.context}'") from None
-    if marks.get(ALLOW) != "true":
+    if annotations.get(ALLOW) != "true":
         command = f"kubectl --context {cluster.context} annotate namespace {namespace} {ALLOW}=true"
         raise NetworkError(
             f"namespace '{namespace}' does not allow trials; to opt in, its owner must run: {command}"
@@ -88,7 +93,9 @@ def _no_match_message(group: Group, namespace: str, pods: Sequence[Pod]) -> str:
     selectors = [
         f"{method} '{text}'" for method, text in group.find.items() if method not in ("labels", "container")
     ]
-    available = sorted({f"{p.workload[0]} {p.workload[1]}" if p.workload[0] else p.name for p in pods})
+    available = sorted(
+        {f"{pod.workload[0]} {pod.workload[1]}" if pod.workload[0] else pod.name for pod in pods}
+    )
     listing = f"available: {join_names(available) or 'none'}"
     return f"no pod matches {' and '.join([*selectors, *labels])} in namespace '{namespace}'; {listing}"
 
@@ -102,18 +109,21 @@ def problems(network: Network, groups: Groups) -> Iterator[str]:
 
 def _duplicate_matches(groups: Groups) -> Iterator[str]:
     """Yield errors for pods that match two groups and for duplicate node names."""
-    before: dict[str, str] = {}
-    named: dict[str, str] = {}
+    group_by_uid: dict[str, str] = {}
+    pod_by_node: dict[str, str] = {}
     for group, nodes in groups.items():
         for name, pod in nodes.items():
-            if pod.uid in before:
+            if pod.uid in group_by_uid:
                 yield (
-                    f"pod {pod.name} is in the groups '{before[pod.uid]}' and '{group}': a pod "
+                    f"pod {pod.name} is in the groups '{group_by_uid[pod.uid]}' and '{group}': a pod "
                     "can be in only one group"
                 )
-            elif name in named:
-                yield f"the pods {named[name]} and {pod.name} would both be called '{name}': leave one out"
-            before[pod.uid], named[name] = group, pod.name
+            elif name in pod_by_node:
+                yield (
+                    f"the pods {pod_by_node[name]} and {pod.name} would both be called '{name}': "
+                    "leave one out"
+                )
+            group_by_uid[pod.uid], pod_by_node[name] = group, pod.name
 
 
 def _not_running(network: Network, groups: Groups) -> Iterator[str]:
@@ -121,14 +131,14 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
 
     Pods in CrashLoopBackOff after kills are awaited instead, unless the group selects a specific container.
     """
-    bad = [
+    not_running = [
         f"{pod.name} ({pod.wrong})"
         for group in network.groups
         for pod in groups[group.name].values()
         if pod.wrong and not group.waits and not (pod.awaits_restart and "container" not in group.find)
     ]
-    if bad:
-        yield f"not running: {join_names(bad)}: all pods must be running before a trial"
+    if not_running:
+        yield f"not running: {join_names(not_running)}: all pods must be running before a trial"
 
 
 def _host_network_errors(network: Network, groups: Groups) -> Iterator[str]:
@@ -136,19 +146,19 @@ def _host_network_errors(network: Network, groups: Groups) -> Iterator[str]:
 
     These pods use the host's address, so only their ports identify their traffic.
     """
-    on: dict[str, str] = {}
+    pod_by_host: dict[str, str] = {}
     for group in network.groups:
-        for pod in (p for p in groups[group.name].values() if p.host_network):
+        for pod in (candidate for candidate in groups[group.name].values() if candidate.host_network):
             if not group.ports:
                 yield (
                     f"{pod.name} uses hostNetwork: declare its listening ports, such as ports: {{p2p: 7000}}"
                 )
-            elif pod.host in on:
+            elif pod.host in pod_by_host:
                 yield (
-                    f"the traffic of {on[pod.host]} and {pod.name} cannot be distinguished: both use "
-                    f"hostNetwork on host {pod.host}"
+                    f"the traffic of {pod_by_host[pod.host]} and {pod.name} cannot be distinguished: "
+                    f"both use hostNetwork on host {pod.host}"
                 )
-            on[pod.host] = pod.name
+            pod_by_host[pod.host] = pod.name
 
 
 # -- node metadata
@@ -160,16 +170,22 @@ def _labels_from_hosts(group: Group, all_pods: Collection[Pod]) -> set[str]:
     return {key for key in keys if any(key not in pod.labels for pod in all_pods)}
 
 
-def _infos(group: Group, nodes: Mapping[str, Pod], hosts: Mapping[str, Json]) -> tuple[NodeInfo, ...]:
-    wanted_keys = _labels_from_hosts(group, nodes.values())
+def _node_infos(
+    group: Group, nodes: Mapping[str, Pod], labels_by_host: Mapping[str, Json]
+) -> tuple[NodeInfo, ...]:
+    """Describe a group's nodes, taking missing zone and stake labels from their hosts' labels."""
+    host_label_keys = _labels_from_hosts(group, nodes.values())
     infos = []
     for name, pod in nodes.items():
-        host_labels = hosts.get(pod.host, {})
+        host_labels = labels_by_host.get(pod.host, {})
         infos.append(
             discovered_node(
                 group,
                 name,
-                labels={**{key: host_labels[key] for key in wanted_keys & host_labels.keys()}, **pod.labels},
+                labels={
+                    **{key: host_labels[key] for key in host_label_keys & host_labels.keys()},
+                    **pod.labels,
+                },
                 annotations=pod.annotations,
                 host=pod.host,
                 comes_back=pod.comes_back,

@@ -54,12 +54,12 @@ class _ExecTransport:
     def left(self, within_s: float) -> list[str]:
         """Heal from the daemon's undo records, if the pod responds, and describe the leftovers."""
         try:
-            left = heal_and_list_leftovers(lambda: self.agents.heal(self.host), self.run, within_s)
+            leftovers = heal_and_list_leftovers(lambda: self.agents.heal(self.host), self.run, within_s)
         except (NetworkError, ValueError, AttributeError):
             return [
                 f"the agent on {self.host} does not respond: its faults are healed when its lease expires"
             ]
-        return [f"{self.host}: {line}" for line in left]
+        return [f"{self.host}: {line}" for line in leftovers]
 
 
 class KubernetesDriver(FoundDriver):
@@ -73,7 +73,7 @@ class KubernetesDriver(FoundDriver):
         """Node → the name of its container, or None if its pod is ambiguous."""
         self._cluster: Cluster
         self._agents: AgentPods | None = None
-        self._hold: NamespaceLock | None = None
+        self._namespace_lock: NamespaceLock | None = None
         self._follower: PodWatcher | None = None
         self._mesh: ChaosMesh | None = None
         self._unreported: dict[str, Pod] = {}
@@ -90,12 +90,12 @@ class KubernetesDriver(FoundDriver):
         cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
         _agents(cluster, network, run="none", stderr_file=Path(os.devnull))
         hosts = join_names(sorted({node.host for node in describe_nodes(network)}))
-        image, where = image_of(network.place), agent_namespace(network.place)
+        image, agents_namespace = image_of(network.place), agent_namespace(network.place)
         yield (
             f"Lease '{NAME}' in namespace '{namespace}' of context '{cluster.context}', "
             "to lock out other runs"
         )
-        yield f"a privileged pod of {image} in namespace '{where}' on each of {hosts}"
+        yield f"a privileged pod of {image} in namespace '{agents_namespace}' on each of {hosts}"
         if network.place.get("mechanism"):
             yield f"NetworkChaos in namespace '{namespace}' for each partition and link fault"
 
@@ -120,25 +120,30 @@ class KubernetesDriver(FoundDriver):
         audit = ExitAudit(self._heard, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
         for name in (name for name, container in self._containers.items() if container is None):
-            names = list(self._found.pods[name].declared_images)
+            names = list(self._discovered.pods[name].declared_images)
             on_event({"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": names})
-        exits = PodExits(audit, self._found.pods, self._containers)
+        exits = PodExits(audit, self._discovered.pods, self._containers)
         if "deployment" in self.network.place:
             audit.report_deployment_exits(exits.exited_nodes)
-        self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed, exits.update)
+        self._follower = PodWatcher(
+            self._cluster, self._namespace, self._discovered, self._changed, exits.update
+        )
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
         deadline, reported = time.monotonic() + MAX_BACKOFF_S, ""
-        while late := [name for name in self._pods if self._pod_of(name).awaits_restart]:
+        while backed_off := [name for name in self._pods if self._pod_of(name).awaits_restart]:
             text = (
-                f"waiting for {join_names(late)}: in CrashLoopBackOff after being killed in an earlier trial"
+                f"waiting for {join_names(backed_off)}: in CrashLoopBackOff after being killed "
+                "in an earlier trial"
             )
             if text != reported:
                 report(text)
             reported = text
             if time.monotonic() > deadline:
-                raise NetworkError(f"{join_names(late)}: still in CrashLoopBackOff after {MAX_BACKOFF_S:g} s")
+                raise NetworkError(
+                    f"{join_names(backed_off)}: still in CrashLoopBackOff after {MAX_BACKOFF_S:g} s"
+                )
             meanwhile()
             time.sleep(0.1)
         super().start(report, meanwhile)
@@ -152,20 +157,20 @@ class KubernetesDriver(FoundDriver):
         if self._follower is not None:
             self._follower.end()
             self._follower = None
-        left = super().close()
-        undos = (
+        leftovers = super().close()
+        cleanups = (
             self._mesh and self._mesh.end,
             self._agents and self._agents.remove,
-            self._hold and self._hold.release,
+            self._namespace_lock and self._namespace_lock.release,
         )
-        for undo in undos:
+        for cleanup in cleanups:
             try:
-                if undo:
-                    undo()
+                if cleanup:
+                    cleanup()
             except NetworkError as error:
-                left.append(str(error))
-        self._mesh = self._agents = self._hold = None
-        return left
+                leftovers.append(str(error))
+        self._mesh = self._agents = self._namespace_lock = None
+        return leftovers
 
     def log_of(self, name: str) -> Path | None:
         """Return a glob for the pod's kubelet log files; each container restart adds a file."""
@@ -179,11 +184,15 @@ class KubernetesDriver(FoundDriver):
     # -- FoundDriver hooks
 
     def _ways(self) -> Mapping[str, AgentWay]:
+        """Discover the pods again, lock the namespace, and deploy an agent to each of the pods' hosts.
+
+        Return the transport to each agent. Raises NetworkError if the pods differ from the planned nodes.
+        """
         self._cluster = Cluster(str(self.network.place.get("context", "")))
-        self._found = discovery.discover(self._cluster, self.network)
-        self._pods = dict(self._found.pods)
-        if others := sorted(self._pods.keys() ^ {n.name for n in self.nodes}):
-            raise NetworkError(f"the pods have changed since the run was planned: {join_names(others)}")
+        self._discovered = discovery.discover(self._cluster, self.network)
+        self._pods = dict(self._discovered.pods)
+        if changed := sorted(self._pods.keys() ^ {node.name for node in self.nodes}):
+            raise NetworkError(f"the pods have changed since the run was planned: {join_names(changed)}")
         for name, pod in self._pods.items():
             self._containers[name] = node_container.identify(group_of(self.network, name), pod)
         unmanaged = [name for name, pod in self._pods.items() if not pod.is_replaceable]
@@ -192,7 +201,7 @@ class KubernetesDriver(FoundDriver):
                 f"{join_names(unmanaged)}: no controller would replace the pod; remove 'restart: pod'"
             )
         agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._complaints)
-        self._hold = NamespaceLock(
+        self._namespace_lock = NamespaceLock(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
         )
         if isinstance(self.link, MeshFleet):
@@ -206,10 +215,11 @@ class KubernetesDriver(FoundDriver):
         return MeshFleet(on_event) if self.network.place.get("mechanism") else Fleet(on_event)
 
     def _use_mesh(self, fleet: MeshFleet) -> None:
-        shared = [name for name, pod in self._pods.items() if pod.host_network]
-        if shared:
+        """Delegate link faults to Chaos Mesh. Raises NetworkError if a pod uses hostNetwork."""
+        host_network_nodes = [name for name, pod in self._pods.items() if pod.host_network]
+        if host_network_nodes:
             raise NetworkError(
-                f"{join_names(shared)}: with hostNetwork, Chaos Mesh would partition the whole "
+                f"{join_names(host_network_nodes)}: with hostNetwork, Chaos Mesh would partition the whole "
                 "host: remove 'mechanism'"
             )
         self._mesh = ChaosMesh(
@@ -222,6 +232,7 @@ class KubernetesDriver(FoundDriver):
         fleet.use(self._mesh)
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        """Yield the image of each node's selected container, or else of all its pod's containers."""
         for node in self.nodes:
             images = self._pods[node.name].images
             container = str(group_of(self.network, node.name).find.get("container", ""))
@@ -232,6 +243,7 @@ class KubernetesDriver(FoundDriver):
         return self._pods[node.name].host
 
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
+        """Return the agent's selector for a node. Raises NetworkError if its container is missing."""
         pod = self._pods[node.name]
         find = self._find_in(node.name, pod)
         if not find:
@@ -266,10 +278,11 @@ class KubernetesDriver(FoundDriver):
 
     def _heard(self, event: Event) -> None:
         """Handle an event in a link's thread, moving slow work to new threads."""
+        # The agent waits for the cluster to restart a node.
         if event["event"] == "awaited":
-            renews = event["why"] == "restart" and self.network.place.get("restart") == "pod"
-            help_it = self._renew if renews else self._hasten
-            threading.Thread(target=help_it, args=(event["node"],), daemon=True).start()
+            replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
+            restart_node = self._renew if replaces_pod else self._hasten
+            threading.Thread(target=restart_node, args=(event["node"],), daemon=True).start()
         elif event["event"] == "link" and event["back"] is not None:
             unreported, self._unreported = self._unreported, {}
             for name, pod in unreported.items():
@@ -291,8 +304,8 @@ class KubernetesDriver(FoundDriver):
 
         This applies only if a controller will replace the pod and it has no emptyDir data to lose.
         """
-        until = time.monotonic() + BACKOFF_REPORT_TIMEOUT_S
-        while (follower := self._follower) is not None and time.monotonic() < until:
+        deadline = time.monotonic() + BACKOFF_REPORT_TIMEOUT_S
+        while (follower := self._follower) is not None and time.monotonic() < deadline:
             pod = follower.pod_of(name)
             if pod.is_in_backoff and pod.is_replaceable and not pod.keeps_data:
                 with contextlib.suppress(NetworkError):  # the pod still restarts after its backoff
@@ -330,15 +343,21 @@ class KubernetesDriver(FoundDriver):
             agents.start([pod.host])
             self._join(pod.host, _ExecTransport(pod.host, agents, self._run), self._lease_s)
         self._pods[name] = pod
-        self.link.move(name, pod.host, self._described(next(n for n in self.nodes if n.name == name)))
+        self.link.move(
+            name, pod.host, self._described(next(node for node in self.nodes if node.name == name))
+        )
 
 
 def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) -> AgentPods:
     """Prepare a run's agents without creating pods. Raises NetworkError if creation would fail."""
     settings, mechanism = network.place, network.place.get("mechanism")
     namespace, option = str(settings["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
-    for lack in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
-        raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
+    for missing_permission in rbac.missing(
+        cluster, namespace, agent_namespace(settings), mechanism=mechanism
+    ):
+        raise NetworkError(
+            f"{missing_permission}: 'seatrial kube plan-rights{option}' prints the required RBAC rules"
+        )
     agents = AgentPods(cluster, settings, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
     return agents

@@ -31,13 +31,14 @@ _WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError, BlockingIOError)
 def frame(data: bytes, opcode: int = _BINARY) -> bytes:
     """Encode a message as a client frame. The mask is zero, since TLS already hides the data."""
     size = len(data)
+    # 0x80 sets the FIN bit in the first byte and the mask bit in the second (RFC 6455, section 5.2).
     if size < 126:
-        head = struct.pack("!BB", 0x80 | opcode, 0x80 | size)
+        header = struct.pack("!BB", 0x80 | opcode, 0x80 | size)
     elif size < 1 << 16:
-        head = struct.pack("!BBH", 0x80 | opcode, 0x80 | 126, size)
+        header = struct.pack("!BBH", 0x80 | opcode, 0x80 | 126, size)
     else:
-        head = struct.pack("!BBQ", 0x80 | opcode, 0x80 | 127, size)
-    return head + bytes(4) + data
+        header = struct.pack("!BBQ", 0x80 | opcode, 0x80 | 127, size)
+    return header + bytes(4) + data
 
 
 class FrameParser:
@@ -50,15 +51,16 @@ class FrameParser:
         """Add received bytes and yield (opcode, payload) for each complete frame."""
         self._buffer += data
         while len(self._buffer) >= 2:
-            size, at = self._buffer[1] & 0x7F, 2
+            size, header_size = self._buffer[1] & 0x7F, 2
+            # 126 and 127 announce a length field of 2 and 8 bytes.
             if size > 125:
-                at += 2 if size == 126 else 8
-                size = int.from_bytes(self._buffer[2:at], "big")
-            if len(self._buffer) < at + size:
+                header_size += 2 if size == 126 else 8
+                size = int.from_bytes(self._buffer[2:header_size], "big")
+            if len(self._buffer) < header_size + size:
                 return
             opcode = self._buffer[0] & 0x0F
-            body = bytes(self._buffer[at : at + size])
-            del self._buffer[: at + size]
+            body = bytes(self._buffer[header_size : header_size + size])
+            del self._buffer[: header_size + size]
             yield opcode, body
 
 
@@ -79,10 +81,10 @@ class ExecStream:
         """The exit status reported by the API server; None if it has not arrived."""
         self._input, self.write_fd = os.pipe()
         self.read_fd, self._output = os.pipe()
-        self._woken, self._wake = os.pipe()
+        self._abort_read_fd, self._abort_write_fd = os.pipe()
         self._lock = threading.Lock()
         self._to_server: deque[bytes] = deque()
-        self._to_us: deque[bytes] = deque()
+        self._to_caller: deque[bytes] = deque()
         self._channel = STDOUT
         self._frames = FrameParser()
         for fd in (self._input, self._output):
@@ -99,9 +101,9 @@ class ExecStream:
     def end(self) -> None:
         """Abort the stream; repeated calls have no effect."""
         with self._lock:
-            if self._wake >= 0:
-                os.close(self._wake)
-            self._wake = -1
+            if self._abort_write_fd >= 0:
+                os.close(self._abort_write_fd)
+            self._abort_write_fd = -1
 
     def wait(self, within_s: float) -> bool:
         """Wait for the stream to finish; return False on timeout."""
@@ -111,14 +113,15 @@ class ExecStream:
     # -- the thread
 
     def _run(self) -> None:
+        """Relay data until the stream ends, then deliver the remaining output and close the descriptors."""
         with contextlib.suppress(OSError):
             while self._poll_once():
                 pass
         with contextlib.suppress(OSError):
             os.set_blocking(self._output, True)
-            while self._to_us and self._wake >= 0:  # flush unless the caller aborted
-                os.write(self._output, self._to_us.popleft())
-        for fd in (self._output, self._woken, self._input, self._stderr_file):
+            while self._to_caller and self._abort_write_fd >= 0:  # flush unless the caller aborted
+                os.write(self._output, self._to_caller.popleft())
+        for fd in (self._output, self._abort_read_fd, self._input, self._stderr_file):
             if fd is not None and fd >= 0:
                 os.close(fd)
         self.end()
@@ -127,20 +130,20 @@ class ExecStream:
     def _poll_once(self) -> bool:
         """Run one poll iteration; return False when finished. Raises OSError on disconnect."""
         poll = select.poll()
-        poll.register(self._woken, 0)
-        taking = _size(self._to_us) < MAX_BUFFERED_BYTES
-        if self._input >= 0 and _size(self._to_server) < MAX_BUFFERED_BYTES:
+        poll.register(self._abort_read_fd, 0)
+        can_receive = _buffered_bytes(self._to_caller) < MAX_BUFFERED_BYTES
+        if self._input >= 0 and _buffered_bytes(self._to_server) < MAX_BUFFERED_BYTES:
             poll.register(self._input, select.POLLIN)
-        if self._to_us:
+        if self._to_caller:
             poll.register(self._output, select.POLLOUT)
         else:
             poll.register(self._output, 0)
-        mask = (select.POLLIN if taking else 0) | (select.POLLOUT if self._to_server else 0)
+        mask = (select.POLLIN if can_receive else 0) | (select.POLLOUT if self._to_server else 0)
         if mask:  # otherwise a hangup during backpressure would cause a busy loop
             poll.register(self._sock, mask)
-        has_buffered_data = taking and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
+        has_buffered_data = can_receive and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
         ready = dict(poll.poll(0 if has_buffered_data else None))
-        if self._woken in ready:
+        if self._abort_read_fd in ready:
             return False
         if self._input in ready:
             self._read_input()
@@ -148,9 +151,10 @@ class ExecStream:
             self._write_output()
         if self._to_server:
             self._send()
-        return not (taking and (has_buffered_data or self._sock.fileno() in ready)) or self._receive()
+        return not (can_receive and (has_buffered_data or self._sock.fileno() in ready)) or self._receive()
 
     def _read_input(self) -> None:
+        """Queue the caller's input for the command's stdin; at EOF, tell the server to close that channel."""
         data = os.read(self._input, CHUNK)
         if data:
             self._to_server.append(frame(bytes([STDIN]) + data))
@@ -161,17 +165,18 @@ class ExecStream:
 
     def _write_output(self) -> None:
         """Write buffered output. Raises OSError if the reader has closed the pipe."""
-        if not self._to_us:
+        if not self._to_caller:
             raise BrokenPipeError
-        done = os.write(self._output, self._to_us[0])
-        _sent(self._to_us, done)
+        written = os.write(self._output, self._to_caller[0])
+        _drop_sent(self._to_caller, written)
 
     def _send(self) -> None:
         with contextlib.suppress(*_WOULD_BLOCK):
             while self._to_server:  # TLS requires retrying a write with the same buffer
-                _sent(self._to_server, self._sock.send(self._to_server[0]))
+                _drop_sent(self._to_server, self._sock.send(self._to_server[0]))
 
     def _receive(self) -> bool:
+        """Read from the socket and handle the complete frames; return False once the stream has ended."""
         try:
             data = self._sock.recv(CHUNK)
         except _WOULD_BLOCK:
@@ -182,14 +187,15 @@ class ExecStream:
             elif opcode == _ENDED:
                 return False
             elif opcode != _PONG and body:
-                self._take(opcode, body)
+                self._dispatch_payload(opcode, body)
         return bool(data)
 
-    def _take(self, opcode: int, body: bytes) -> None:
+    def _dispatch_payload(self, opcode: int, body: bytes) -> None:
+        """Route a frame's payload by channel. The first byte of a message is its channel number."""
         if opcode != _CONTINUED:
             self._channel, body = body[0], body[1:]
         if self._channel == STDOUT and body:
-            self._to_us.append(body)
+            self._to_caller.append(body)
         elif self._channel == STDERR:
             self.stderr_tail = (self.stderr_tail + body)[-CHUNK:]
             if self._stderr_file is not None:
@@ -220,13 +226,13 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
     return stdout
 
 
-def _size(waiting: deque[bytes]) -> int:
-    return sum(map(len, waiting))
+def _buffered_bytes(buffers: deque[bytes]) -> int:
+    return sum(map(len, buffers))
 
 
-def _sent(waiting: deque[bytes], count: int) -> None:
+def _drop_sent(buffers: deque[bytes], count: int) -> None:
     """Remove ``count`` sent bytes from the first buffer."""
-    if count == len(waiting[0]):
-        waiting.popleft()
+    if count == len(buffers[0]):
+        buffers.popleft()
     else:
-        waiting[0] = waiting[0][count:]
+        buffers[0] = buffers[0][count:]

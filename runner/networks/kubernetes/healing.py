@@ -44,12 +44,12 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     agents = AgentPods(
         cluster, network.place, run="heal", state=state_of(namespace), complaints=Path(os.devnull)
     )
-    is_held = False
+    is_unfinished = False
     for host in agents.take_over():
         healed = _heal_host(agents, host)
-        is_held = is_held or healed.holder is not None or bool(healed.left)
+        is_unfinished = is_unfinished or healed.holder is not None or bool(healed.left)
         yield host, healed
-    if is_held:
+    if is_unfinished:
         return
     agents.remove()
     undone = []

@@ -24,7 +24,7 @@ _DIAL_ERRORS = ("error dialing backend", "error sending request")
 
 def dial_failure(stderr: str) -> str:
     """Extract the cause from a kubelet dial error; return an empty string for other errors."""
-    return stderr.rpartition(": ")[2] if any(sign in stderr for sign in _DIAL_ERRORS) else ""
+    return stderr.rpartition(": ")[2] if any(message in stderr for message in _DIAL_ERRORS) else ""
 
 
 class HostProbes:

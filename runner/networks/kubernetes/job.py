@@ -99,8 +99,8 @@ class RunnerJob:
             "template": _pod(options.template, container, service_account),
         }
         if pods is not None:
-            many = {"completionMode": "Indexed", "completions": pods, "parallelism": pods}
-            spec |= {**many, "backoffLimit": BACKOFF_LIMIT}
+            indexed = {"completionMode": "Indexed", "completions": pods, "parallelism": pods}
+            spec |= {**indexed, "backoffLimit": BACKOFF_LIMIT}
         job = {"metadata": {"generateName": "run-", "labels": LABELS}, "spec": spec}
         try:
             created = cluster.create(JOBS, job, namespace, strict=True)
@@ -118,7 +118,10 @@ class RunnerJob:
         self.cluster.delete(JOBS, self.name, self.namespace, propagationPolicy="Background")
 
     def wait(self, left: threading.Event | None = None) -> None:
-        """Wait until the pod is running. Raises JobEnded if it does not start or ``left`` is set."""
+        """Wait until the pod is running. Raises JobEnded if it does not start, or if ``left`` is set.
+
+        The caller sets the event ``left`` when it no longer needs the Job.
+        """
         left = left or threading.Event()
         began = time.monotonic()
         while not self._pod:
@@ -131,9 +134,9 @@ class RunnerJob:
             if cause and cause.final:
                 raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {cause.text}")
             if time.monotonic() > began + (within_s if pods else MADE_WITHIN_S):
-                late = f"its pod did not start within {within_s:g} s (--pod-timeout)"
-                why = f"{late}: {cause.text}" if cause else late if pods else NO_POD
-                raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {why}")
+                timeout_text = f"its pod did not start within {within_s:g} s (--pod-timeout)"
+                reason = f"{timeout_text}: {cause.text}" if cause else timeout_text if pods else NO_POD
+                raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {reason}")
             if left.wait(POLL_S):
                 raise JobEnded(f"Job {self.namespace}/{self.name} is no longer needed")
 
@@ -171,6 +174,7 @@ class RunnerJob:
             stream.end()
 
     def _execute(self, argv: Sequence[str]) -> socket.socket:
+        """Wait for the pod, and open an exec socket for a command. Raises JobEnded if the pod is gone."""
         self.wait()
         try:
             return self.cluster.execute(self.namespace, self._pod, argv, CONTAINER)

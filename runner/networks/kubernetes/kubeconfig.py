@@ -101,6 +101,7 @@ def _in_pod() -> bool:
 
 
 def _kubeconfig() -> str:
+    """Return the kubeconfig's search path: the one from ``preferring``, KUBECONFIG, or the default."""
     return _PREFERRED.get() or os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
@@ -123,6 +124,7 @@ def _files() -> dict[str, Mapping[str, Any]]:
         except yaml_size.TooLarge as error:
             raise NetworkError(f"the kubeconfig {file} cannot be read: {error}") from None
         except (yaml.YAMLError, ValueError):
+            # Any value that is not a mapping is rejected below.
             document = file
         if document is not None and not isinstance(document, dict):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")

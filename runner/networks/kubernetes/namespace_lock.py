@@ -14,7 +14,7 @@ from runner.networks.base import Held, NetworkError
 from runner.networks.kubernetes.api_client import LEASES, ApiError, Cluster, Json
 
 NAME = "seatrial"
-_FORM = "%Y-%m-%dT%H:%M:%S.%fZ"
+_TIME_FORMAT = "%Y-%m-%dT%H:%M:%S.%fZ"
 RENEWALS = 3
 """The number of renewals per lease duration."""
 LATE_S = 5.0
@@ -32,7 +32,7 @@ class NamespaceLock:
         self._cluster, self._namespace = cluster, namespace
         self._holder = f"run {run} of {owner}"
         self._lease_s = max(1, round(lease_s))
-        self._ours = _clock(cluster)
+        self._server_time_at_zero = _server_time_origin(cluster)
         self._object: Json | None = self._acquire()
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._renew, name="hold", daemon=True)
@@ -54,12 +54,14 @@ class NamespaceLock:
                     raise
             self._object = self._lease_if_owned()
 
-    def _now(self) -> datetime:
-        return self._ours + timedelta(seconds=time.monotonic())
+    def _server_now(self) -> datetime:
+        """Return the current time on the API server's clock."""
+        return self._server_time_at_zero + timedelta(seconds=time.monotonic())
 
     def _acquire(self) -> Json:
+        """Create the Lease, or take over an expired one. Raises Held if another run has it."""
         while True:
-            now = self._now().strftime(_FORM)
+            now = self._server_now().strftime(_TIME_FORMAT)
             spec = {
                 "holderIdentity": self._holder,
                 "leaseDurationSeconds": self._lease_s,
@@ -74,7 +76,7 @@ class NamespaceLock:
                     raise
             try:
                 current = self._cluster.get(LEASES, NAME, self._namespace)
-                _raise_if_unexpired(current.get("spec") or {}, self._namespace, self._now())
+                _raise_if_unexpired(current.get("spec") or {}, self._namespace, self._server_now())
                 return self._cluster.update(LEASES, {**current, "spec": spec}, self._namespace)
             except ApiError as error:
                 if error.status not in (404, 409):  # 404, 409: concurrently released or acquired
@@ -94,20 +96,21 @@ class NamespaceLock:
         return current if (current.get("spec") or {}).get("holderIdentity") == self._holder else None
 
     def _renew(self) -> None:
+        """Renew the Lease at regular intervals until it is released or lost."""
         while self._object is not None and not self._done.wait(self._lease_s / RENEWALS):
             try:
-                self._object = self._renewed(self._object)
+                self._object = self._renew_once(self._object)
             except NetworkError:
                 continue  # the next renewal may still succeed in time
 
-    def _renewed(self, lease: Json) -> Json | None:
+    def _renew_once(self, lease: Json) -> Json | None:
         """Renew and return the Lease. Raises NetworkError.
 
         Return None if the lock was lost. When the Lease expired, the agents' leases expired too.
         """
         current: Json | None = lease
         while current is not None:
-            spec = {**current["spec"], "renewTime": self._now().strftime(_FORM)}
+            spec = {**current["spec"], "renewTime": self._server_now().strftime(_TIME_FORMAT)}
             try:
                 return self._cluster.update(LEASES, {**current, "spec": spec}, self._namespace)
             except ApiError as error:
@@ -127,7 +130,9 @@ def raise_if_locked(cluster: Cluster, namespace: str) -> None:
     except ApiError:
         return
     _raise_if_unexpired(
-        current.get("spec") or {}, namespace, _clock(cluster) + timedelta(seconds=time.monotonic())
+        current.get("spec") or {},
+        namespace,
+        _server_time_origin(cluster) + timedelta(seconds=time.monotonic()),
     )
 
 
@@ -136,10 +141,12 @@ def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
 
     Raises NetworkError.
     """
-    until = time.monotonic() + float(spec.get("leaseDurationSeconds") or 0) / RENEWALS + LATE_S
+    deadline = time.monotonic() + float(spec.get("leaseDurationSeconds") or 0) / RENEWALS + LATE_S
     if spec.get("renewTime"):
-        until -= (_clock(cluster) + timedelta(seconds=time.monotonic()) - _time(spec)).total_seconds()
-    while time.monotonic() < until:
+        deadline -= (
+            _server_time_origin(cluster) + timedelta(seconds=time.monotonic()) - _renew_time(spec)
+        ).total_seconds()
+    while time.monotonic() < deadline:
         time.sleep(POLL_S)
         try:
             current = cluster.get(LEASES, NAME, namespace).get("spec") or {}
@@ -152,20 +159,21 @@ def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
     return False
 
 
-def _clock(cluster: Cluster) -> datetime:
+def _server_time_origin(cluster: Cluster) -> datetime:
     """Return the API server's time at which the runner's monotonic clock was zero."""
     return cluster.about()[1] - timedelta(seconds=time.monotonic())
 
 
-def _time(spec: Json) -> datetime:
+def _renew_time(spec: Json) -> datetime:
     """Return the time of the Lease's last renewal."""
-    return datetime.strptime(spec["renewTime"] + "+0000", _FORM + "%z")
+    return datetime.strptime(spec["renewTime"] + "+0000", _TIME_FORMAT + "%z")
 
 
 def _raise_if_unexpired(spec: Json, namespace: str, now: datetime) -> None:
+    """Raise Held, naming the holder, unless the Lease has expired or has no holder."""
     if not {"renewTime", "leaseDurationSeconds", "holderIdentity"} <= spec.keys():
         return  # the Lease exists but has no holder
-    left_s = (_time(spec) - now).total_seconds() + spec["leaseDurationSeconds"]
+    left_s = (_renew_time(spec) - now).total_seconds() + spec["leaseDurationSeconds"]
     if left_s > 0:
         since = spec.get("acquireTime") or spec["renewTime"]
         run, _, owner = spec["holderIdentity"].partition(" of ")

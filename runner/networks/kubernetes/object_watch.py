@@ -60,6 +60,7 @@ class ObjectWatch:
             self._start()
 
     def _start(self) -> None:
+        """Start a watch thread for the current generation, unless the watch is stopped."""
         if not self._stopped.is_set():
             name = f"watch-{self._kind.plural}"
             threading.Thread(target=self._run, args=(self._generation,), name=name, daemon=True).start()
@@ -68,6 +69,7 @@ class ObjectWatch:
         return generation == self._generation and not self._stopped.is_set()
 
     def _run(self, generation: int) -> None:
+        """Repeat watch requests until this thread is stopped or superseded."""
         try:
             while self._is_current(generation):
                 self._follow(generation)
@@ -75,6 +77,7 @@ class ObjectWatch:
             self._gap(f"the watch on {self._kind.plural} failed: {error!r}")
 
     def _follow(self, generation: int) -> None:
+        """Deliver the changes of one watch request. If the resource version has expired, list again."""
         try:
             for change in self._cluster.watch(self._kind, self._namespace, "", self._version, WATCH_S):
                 with self._lock:
@@ -87,6 +90,7 @@ class ObjectWatch:
             self._stopped.wait(PAUSE_S)
 
     def _start_over(self, generation: int) -> None:
+        """Report a gap, and continue from a new listing of the objects."""
         with self._lock:
             if not self._is_current(generation):
                 return
@@ -99,12 +103,14 @@ class ObjectWatch:
                 return  # the next watch fails too, which leads to another attempt
 
     def _list(self) -> str:
+        """Deliver all existing objects, and return the resource version to watch from."""
         items, version = self._cluster.list(self._kind, self._namespace)
         for item in items:
             self._changed(item, False)
         return version
 
     def _deliver(self, change: Json) -> None:
+        """Pass a watch event to the callback, and advance the resource version."""
         if change["type"] != "BOOKMARK":
             self._changed(change["object"], change["type"] == "DELETED")
         self._version = change["object"]["metadata"]["resourceVersion"]

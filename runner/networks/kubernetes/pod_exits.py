@@ -40,7 +40,9 @@ class PodExits:
             self._audit.check(node, ContainerExit(code if is_last else None, pod.leaving, is_oom))
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
+        """Return the number of exits of a node's container, and its last exit code."""
         return pod.exits.get(self._container(node, pod), (0, None))
 
     def _container(self, node: str, pod: Pod) -> str:
+        """Return the name of a node's container: the identified one, else the pod's only one, else ""."""
         return self._containers[node] or (next(iter(pod.exits)) if len(pod.exits) == 1 else "")

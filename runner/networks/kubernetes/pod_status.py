@@ -29,7 +29,11 @@ def obstacle(pod: Json) -> Obstacle | None:
             # Not final: an autoscaler or a finished trial may make room.
             return Obstacle(f"scheduling failed: {condition.get('message', condition.get('reason'))}")
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-    problem = max(filter(None, map(_of_container, containers)), key=lambda one: one.final, default=None)
+    problem = max(
+        filter(None, map(_container_obstacle, containers)),
+        key=lambda candidate: candidate.final,
+        default=None,
+    )
     if status.get("phase") in TERMINAL_PHASES:
         reason = status.get("message") or status.get("reason")
         ended = problem if problem and not reason else Obstacle(str(reason or "the pod has ended"))
@@ -37,7 +41,8 @@ def obstacle(pod: Json) -> Obstacle | None:
     return problem
 
 
-def _of_container(container: Json) -> Obstacle | None:
+def _container_obstacle(container: Json) -> Obstacle | None:
+    """Return why a container is not running, or None if it runs, is starting, or is held by Seatrial."""
     name, state = container["name"], container.get("state", {})
     waiting = state.get("waiting", {})
     if waiting.get("reason") == "InvalidImageName" and HELD in waiting.get("message", ""):
@@ -46,11 +51,11 @@ def _of_container(container: Json) -> Obstacle | None:
     detail = f"{reason}: {waiting['message']}" if waiting.get("message") else reason
     if reason in (*_PULL_FAILED, "ErrImagePull"):
         return Obstacle(f"image pull failed for {container['image']} ({detail})", reason in _PULL_FAILED)
-    last = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
+    last_exit = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
     restarts = container.get("restartCount", 0)
-    if "running" not in state and not container.get("ready") and (last.get("exitCode") or restarts):
-        cause = last.get("message") or last.get("reason")
-        text = f"container '{name}' exited with code {last.get('exitCode')} ({cause})"
+    if "running" not in state and not container.get("ready") and (last_exit.get("exitCode") or restarts):
+        cause = last_exit.get("message") or last_exit.get("reason")
+        text = f"container '{name}' exited with code {last_exit.get('exitCode')} ({cause})"
         is_loop = restarts or reason == CRASH_LOOP_BACKOFF
         return Obstacle(f"crash loop: {text}" if is_loop else text, restarts >= MAX_RESTARTS, name)
     return None if reason in _STARTING else Obstacle(f"container '{name}' cannot start ({detail})")

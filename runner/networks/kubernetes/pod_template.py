@@ -33,7 +33,9 @@ def read(file: Path) -> Json:
         data = data.get("template")
     for problem in _problems(data):
         raise ValueError(f"{file}: {problem}")
-    metadata = {k: v for k, v in data.get("metadata", {}).items() if k in ("labels", "annotations")}
+    metadata = {
+        key: value for key, value in data.get("metadata", {}).items() if key in ("labels", "annotations")
+    }
     return {"metadata": metadata, "spec": data.get("spec", {})}
 
 

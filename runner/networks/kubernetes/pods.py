@@ -92,11 +92,11 @@ class Pod:
 def read(item: Mapping[str, Any]) -> Pod:
     """Parse a pod object from the API server."""
     meta, spec, status = item["metadata"], item["spec"], item.get("status", {})
-    containers = status.get("containerStatuses", ())
-    waiting = {
-        str(c["state"]["waiting"].get("reason", "waiting"))
-        for c in containers
-        if c.get("state", {}).get("waiting")
+    statuses = status.get("containerStatuses", ())
+    waiting_reasons = {
+        str(container["state"]["waiting"].get("reason", "waiting"))
+        for container in statuses
+        if container.get("state", {}).get("waiting")
     }
     leaving = "deletionTimestamp" in meta or status.get("phase") in TERMINAL_PHASES
     phase = "being deleted" if "deletionTimestamp" in meta else str(status.get("phase", "Pending"))
@@ -105,7 +105,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         uid=meta["uid"],
         workload=_workload(meta),
         host=spec.get("nodeName", ""),
-        addresses=tuple(a["ip"] for a in status.get("podIPs", ())),
+        addresses=tuple(entry["ip"] for entry in status.get("podIPs", ())),
         labels=meta.get("labels", {}),
         annotations=meta.get("annotations", {}),
         created=meta["creationTimestamp"],
@@ -113,23 +113,31 @@ def read(item: Mapping[str, Any]) -> Pod:
         comes_back=spec.get("restartPolicy", "Always") == "Always",
         leaving=leaving,
         keeps_data=any("emptyDir" in volume for volume in spec.get("volumes", ())),
-        wrong=", ".join(sorted(waiting)) if phase == "Running" else phase,
+        wrong=", ".join(sorted(waiting_reasons)) if phase == "Running" else phase,
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
-        was_killed=all(map(_was_killed, containers)),
-        is_held=any(c.get("image", "").endswith(HELD) for c in containers_of(item)),
-        exits={c["name"]: exits_of(c) for c in containers},
-        declared_images={c["name"]: c.get("image", "") for c in spec.get("containers", ())},
-        oom_killed=frozenset(c["name"] for c in containers if _last_exit(c).get("reason") == "OOMKilled"),
+        was_killed=all(map(_was_killed, statuses)),
+        is_held=any(container.get("image", "").endswith(HELD) for container in containers_of(item)),
+        exits={container["name"]: exits_of(container) for container in statuses},
+        declared_images={
+            container["name"]: container.get("image", "") for container in spec.get("containers", ())
+        },
+        oom_killed=frozenset(
+            container["name"] for container in statuses if _last_exit(container).get("reason") == "OOMKilled"
+        ),
         init_images=tuple(
-            (c.get("image", ""), c["imageID"])
-            for c in status.get("initContainerStatuses", ())
-            if c.get("imageID")
+            (container.get("image", ""), container["imageID"])
+            for container in status.get("initContainerStatuses", ())
+            if container.get("imageID")
         ),
         containers={
-            c["name"]: c["containerID"].rpartition("//")[2] for c in containers if c.get("containerID")
+            container["name"]: container["containerID"].rpartition("//")[2]
+            for container in statuses
+            if container.get("containerID")
         },
         images={
-            c["name"]: (c.get("image", ""), c.get("imageID", "")) for c in containers if c.get("containerID")
+            container["name"]: (container.get("image", ""), container.get("imageID", ""))
+            for container in statuses
+            if container.get("containerID")
         },
     )
 
@@ -152,6 +160,7 @@ def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
 
 
 def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the termination record of a container's latest exit, or an empty mapping."""
     records = (container.get(key, {}).get("terminated") for key in ("state", "lastState"))
     return next(filter(None, records), {})
 
@@ -165,12 +174,15 @@ def _was_killed(container: Mapping[str, Any]) -> bool:
 
 
 def _workload(meta: Mapping[str, Any]) -> tuple[str, str]:
-    owner = next((o for o in meta.get("ownerReferences", ()) if o.get("controller")), None)
+    """Return the (kind, name) of a pod's controller; a Deployment's ReplicaSet gives the Deployment."""
+    owner = next(
+        (reference for reference in meta.get("ownerReferences", ()) if reference.get("controller")), None
+    )
     if owner is None:
         return "", ""
-    ending = f"-{meta.get('labels', {}).get(HASH)}"
-    if owner["kind"] == "ReplicaSet" and owner["name"].endswith(ending):
-        return "Deployment", owner["name"].removesuffix(ending)
+    hash_suffix = f"-{meta.get('labels', {}).get(HASH)}"
+    if owner["kind"] == "ReplicaSet" and owner["name"].endswith(hash_suffix):
+        return "Deployment", owner["name"].removesuffix(hash_suffix)
     return owner["kind"], owner["name"]
 
 
@@ -188,10 +200,10 @@ def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
 
 def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
     """Map node names to pods, omitting terminating pods whose replacements get new names."""
-    present = [p for p in pods if p.keeps_name or not p.leaving]
-    by_name = {p.name: p for p in present if p.keeps_name}
+    present = [candidate for candidate in pods if candidate.keeps_name or not candidate.leaving]
+    by_name = {candidate.name: candidate for candidate in present if candidate.keeps_name}
     slots: dict[tuple[str, str], int] = {}
-    for pod in sorted((p for p in present if not p.keeps_name), key=_by_age):
+    for pod in sorted((candidate for candidate in present if not candidate.keeps_name), key=_by_age):
         number = slots[pod.workload] = slots.get(pod.workload, 0) + 1
         by_name[f"{pod.workload[1]}-{number}"] = pod
     return by_name
@@ -210,8 +222,8 @@ def node_for(pod: Pod, nodes: Mapping[str, Pod], lost: Sequence[str]) -> str | N
     """
     if pod.keeps_name:
         return pod.name if pod.name in nodes else None
-    free = [n for n in lost if nodes[n].workload == pod.workload]
-    same = [n for n in free if nodes[n].host == pod.host]
+    free_slots = [node for node in lost if nodes[node].workload == pod.workload]
+    on_same_host = [node for node in free_slots if nodes[node].host == pod.host]
     if pod.workload[0] == "DaemonSet":
-        free = same
-    return next(iter([*same, *free]), None)
+        free_slots = on_same_host
+    return next(iter([*on_same_host, *free_slots]), None)

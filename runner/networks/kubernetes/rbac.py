@@ -119,24 +119,24 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
     Each verb gets its own SelfSubjectAccessReview, the only check that every cluster supports.
     """
     if namespace:
-        yield from _missing_permissions(cluster, _in_network(mechanism), namespace)
+        yield from _missing_permissions(cluster, _network_permissions(mechanism), namespace)
     yield from _missing_permissions(cluster, FOR_AGENTS, agents)
 
 
 def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy``."""
-    in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_in_network(mechanism))
+    in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_network_permissions(mechanism))
     yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), "")
     yield from _missing_permissions(cluster, TO_DEPLOY_FOR_AGENTS, agents)
 
 
 def require_for_deployment(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless the user can create a deployment's namespace, and remove it again."""
-    for lack in (
+    for denial in (
         *_missing_permissions(cluster, [_OWN_NAMESPACES], ""),
         *_missing_permissions(cluster, [_OWN_JOBS], agents),
     ):
-        raise NetworkError(f"{lack}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
+        raise NetworkError(f"{denial}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
 
 
 def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[], str]:
@@ -158,38 +158,44 @@ def missing_for_helm(cluster: Cluster, agents: str) -> Iterator[str]:
 
 def require_for_helm(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
-    for lack in _missing_permissions(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
+    for denial in _missing_permissions(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
         raise NetworkError(
-            f"{lack}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
+            f"{denial}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
         )
 
 
-def _to_bind(agents: str) -> tuple[Permission, ...]:
-    why = "give the account the trial role in each trial's namespace; the admission policy forbids others"
+def _binding_permissions(agents: str) -> tuple[Permission, ...]:
+    """Return the permissions for binding the trial role in a new namespace."""
+    purpose = "give the account the trial role in each trial's namespace; the admission policy forbids others"
     return (
-        Permission(trial_access.BINDINGS, ("create",), why),
+        Permission(trial_access.BINDINGS, ("create",), purpose),
         Permission(Kind("clusterroles", _RBAC), ("bind",), "bind only this role", trial_access.role(agents)),
     )
 
 
 def _can_bind(cluster: Cluster, agents: str) -> bool:
-    return not any(_missing_permissions(cluster, _to_bind(agents), ""))
+    """Return whether the user may bind the trial role in new namespaces."""
+    return not any(_missing_permissions(cluster, _binding_permissions(agents), ""))
 
 
 def _missing_permissions(
     cluster: Cluster, permissions: Sequence[Permission], namespace: str
 ) -> Iterator[str]:
-    where = f"in namespace '{namespace}'" if namespace else "cluster-wide"
-    for right in permissions:
-        if denied := [verb for verb in right.verbs if not _allowed(cluster, verb, right, namespace)]:
-            yield f"no permission to {' or '.join(denied)} {right.kind.plural} {where}"
+    """Describe each of these permissions that the user lacks in a namespace (empty: cluster-wide)."""
+    scope = f"in namespace '{namespace}'" if namespace else "cluster-wide"
+    for permission in permissions:
+        if denied := [
+            verb for verb in permission.verbs if not _is_allowed(cluster, verb, permission, namespace)
+        ]:
+            yield f"no permission to {' or '.join(denied)} {permission.kind.plural} {scope}"
 
 
-def _in_network(mechanism: str | None) -> tuple[Permission, ...]:
+def _network_permissions(mechanism: str | None) -> tuple[Permission, ...]:
     return (*IN_NETWORK, *BY_MESH) if mechanism else IN_NETWORK
 
 
-def _allowed(cluster: Cluster, verb: str, permission: Permission, namespace: str) -> bool:
+def _is_allowed(cluster: Cluster, verb: str, permission: Permission, namespace: str) -> bool:
+    """Ask the API server whether the user may use one verb of a permission."""
     plural, _, subresource = permission.kind.plural.partition("/")
     attributes = {
         "verb": verb,
@@ -219,8 +225,11 @@ def as_yaml(
         *FOR_HELM,
         *TO_DEPLOY_FOR_AGENTS,
     )
-    purposes = {(p.kind.plural, *p.verbs): p.why for p in (*_FOR_DRY_RUNS, *permissions, *_to_bind(agents))}
-    parts = []
+    purposes = {
+        (permission.kind.plural, *permission.verbs): permission.why
+        for permission in (*_FOR_DRY_RUNS, *permissions, *_binding_permissions(agents))
+    }
+    documents = []
     for manifest in manifests(namespaces, agents, mechanism, deploy=deploy):
         rules = manifest.pop("rules", None)
         text = yaml.safe_dump(manifest, sort_keys=False)
@@ -229,8 +238,8 @@ def as_yaml(
         for rule in rules or ():
             text += f"# {purposes[rule['resources'][0], *rule['verbs']]}\n"
             text += yaml.safe_dump([rule], sort_keys=False, default_flow_style=None)
-        parts.append(text)
-    return "---\n".join(parts)
+        documents.append(text)
+    return "---\n".join(documents)
 
 
 def manifests(
@@ -239,7 +248,7 @@ def manifests(
     """Return the objects that the cluster administrator must create, in dependency order."""
     by_namespace: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
     for namespace in dict.fromkeys(namespaces):  # may include the agents' namespace
-        by_namespace[namespace] = (*by_namespace.get(namespace, ()), *_in_network(mechanism))
+        by_namespace[namespace] = (*by_namespace.get(namespace, ()), *_network_permissions(mechanism))
     objects: list[dict[str, Any]] = [
         _object("v1", "Namespace", agents, labels={"pod-security.kubernetes.io/enforce": "privileged"}),
         _object("v1", "ServiceAccount", ACCOUNT, agents),
@@ -251,10 +260,12 @@ def manifests(
         objects += _role_and_binding(
             "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name
         )
-        in_trial = (*_IN_TRIAL, *FOR_HELM, *_in_network(mechanism))
+        in_trial = (*_IN_TRIAL, *FOR_HELM, *_network_permissions(mechanism))
         objects += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
         objects += trial_access.admission_policy(name, ACCOUNT, agents)
-        objects += _role_and_binding("ClusterRole", (*_EVERYWHERE, *_to_bind(agents)), agents, name=name)
+        objects += _role_and_binding(
+            "ClusterRole", (*_EVERYWHERE, *_binding_permissions(agents)), agents, name=name
+        )
     return objects + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
 
 
@@ -264,9 +275,13 @@ def _role_and_binding(
     """Return a role with these rules and its binding to the service account."""
     group = _RBAC
     rules = []
-    for perm in permissions:
-        rule = {"apiGroups": [perm.kind.group], "resources": [perm.kind.plural], "verbs": [*perm.verbs]}
-        rules.append({**rule, "resourceNames": [perm.name]} if perm.name else rule)
+    for permission in permissions:
+        rule = {
+            "apiGroups": [permission.kind.group],
+            "resources": [permission.kind.plural],
+            "verbs": [*permission.verbs],
+        }
+        rules.append({**rule, "resourceNames": [permission.name]} if permission.name else rule)
     role = _object(f"{group}/v1", kind, name, namespace)
     binding = _object(f"{group}/v1", f"{kind}Binding", name, namespace)
     subjects = [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": agents}]
@@ -277,6 +292,7 @@ def _role_and_binding(
 def _object(
     version: str, kind: str, name: str, namespace: str = "", labels: Mapping[str, str] | None = None
 ) -> dict[str, Any]:
+    """Return the skeleton of a Kubernetes object: API version, kind and metadata."""
     metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
     return {
         "apiVersion": version,

@@ -31,7 +31,7 @@ class TeardownClock:
         self._began = self._now()
 
     def observe(self, pod: Json) -> None:
-        """Learn from the timestamps in a new version of a pod."""
+        """Tighten the bound on a host's clock offset with the timestamps in a new version of its pod."""
         host, status = pod["spec"].get("nodeName", ""), pod.get("status", {})
         states = [
             state
@@ -39,9 +39,12 @@ class TeardownClock:
             for container in status.get(key, ())
             for state in container.get("state", {}).values()
         ]
-        stamps = [status.get("startTime"), *(one.get("finishedAt") or one.get("startedAt") for one in states)]
-        for stamp in filter(None, stamps):
-            offset = datetime.fromisoformat(stamp).timestamp() - self._now()
+        timestamps = [
+            status.get("startTime"),
+            *(state.get("finishedAt") or state.get("startedAt") for state in states),
+        ]
+        for timestamp in filter(None, timestamps):
+            offset = datetime.fromisoformat(timestamp).timestamp() - self._now()
             self._offsets[host] = max(offset, self._offsets.get(host, offset))
 
     def precedes(self, pod: Json, stamp: str | None) -> bool:

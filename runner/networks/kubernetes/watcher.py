@@ -54,6 +54,7 @@ class PodWatcher:
         self._done.set()
 
     def _run(self) -> None:
+        """Watch the pods until ``end``. After a failed watch, list them again."""
         while not self._done.is_set():
             try:
                 for change in self._cluster.watch(PODS, self._namespace, "", self._version, WATCH_S):
@@ -61,43 +62,45 @@ class PodWatcher:
                     if self._done.is_set():
                         return
                     if change["type"] != "BOOKMARK":
-                        self._take(read(change["object"]), is_deleted=change["type"] == "DELETED")
+                        self._handle_pod(read(change["object"]), is_deleted=change["type"] == "DELETED")
             except NetworkError:
                 self._done.wait(PAUSE_S)
                 self._relist()
 
     def _relist(self) -> None:
+        """List all pods, and handle them as changes. A known pod that is missing counts as deleted."""
         try:
             items, self._version = self._cluster.list(PODS, self._namespace)
         except NetworkError:
             return  # the watch will also fail, which triggers another attempt
         current = {pod.uid: pod for pod in map(read, items)}
         self._spare.clear()
-        for pod in [p for p in self._nodes.values() if p.uid not in current]:
-            self._take(pod, is_deleted=True)
+        for pod in [known for known in self._nodes.values() if known.uid not in current]:
+            self._handle_pod(pod, is_deleted=True)
         for pod in current.values():
-            self._take(pod, is_deleted=False)
+            self._handle_pod(pod, is_deleted=False)
 
-    def _take(self, pod: Pod, *, is_deleted: bool) -> None:
+    def _handle_pod(self, pod: Pod, *, is_deleted: bool) -> None:
+        """Handle a pod's new status: assign an unknown pod, or report a node's deleted or changed pod."""
         name = self._node_of.get(pod.uid)
         if name is None:
-            self._new(pod, is_deleted=is_deleted)
+            self._assign_pod(pod, is_deleted=is_deleted)
             return
-        before, self._nodes[name] = self._nodes[name], pod
+        previous, self._nodes[name] = self._nodes[name], pod
         if (is_deleted or pod.leaving) and name not in self._lost:
             self._lost.append(name)
             for spare in list(self._spare.values()):
-                self._new(spare, is_deleted=False)
+                self._assign_pod(spare, is_deleted=False)
         if self._node_of.get(pod.uid) != name:
             return  # already replaced by another pod
         if is_deleted:
             self._changed(name, None)
             return
         self._updated(name, pod)
-        if pod.containers != before.containers:
+        if pod.containers != previous.containers:
             self._changed(name, pod)
 
-    def _new(self, pod: Pod, *, is_deleted: bool) -> None:
+    def _assign_pod(self, pod: Pod, *, is_deleted: bool) -> None:
         """Assign an unassigned pod to a node once it is scheduled, or keep it as a spare."""
         self._spare.pop(pod.uid, None)
         if is_deleted or pod.leaving or not pod.host:

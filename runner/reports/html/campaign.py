@@ -24,7 +24,11 @@ Times = dict[tuple[float, str], list[str]]
 def render_gate_report(gate: Mapping[str, Any]) -> str:
     """Render a gate's report from the content of ``gate.json``."""
     times_by_name: dict[str, Times] = {}
-    for trial in (t for t in gate["trials"] if t["verdict"] != "inconclusive" or t.get("left_unwell")):
+    for trial in (
+        candidate
+        for candidate in gate["trials"]
+        if candidate["verdict"] != "inconclusive" or candidate.get("left_unwell")
+    ):
         for name, recovery in trial["recoveries"].items():
             times = times_by_name.setdefault(f"{trial['series']}: {name}", {})
             _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")
@@ -44,7 +48,7 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
         plots=[],
         tables={},
         trials=[
-            _trial(
+            _trial_row(
                 trial, _trial_label(trial["series"], str(trial["number"]), trial), f"trials/{trial['run']}"
             )
             for trial in (*gate["trials"], *gate.get("interrupted", ()))
@@ -61,17 +65,17 @@ def render_runs_report(
     """
     answer = "violated" if search and search["findings"] else ""
     groups = summary["groups"]
-    shown = [f.name for f in varied_factors(g["values"] for g in groups)]
-    one_scenario = len({g["scenario"] for g in groups}) == 1
+    varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
+    one_scenario = len({group["scenario"] for group in groups}) == 1
     times_by_name = {
-        f"{trials_table.label(g, shown, alone=one_scenario)}: {name}": _times(recovery)
-        for g in groups
-        for name, recovery in g["recoveries"].items()
+        f"{trials_table.label(group, varied_names, alone=one_scenario)}: {name}": _recovery_times(recovery)
+        for group in groups
+        for name, recovery in group["recoveries"].items()
     }
     rows, ticks = dot_plots(times_by_name)
     return render_page(
         "many.html",
-        name=" ".join(dict.fromkeys(str(g["scenario"]) for g in groups)) or folder.name,
+        name=" ".join(dict.fromkeys(str(group["scenario"]) for group in groups)) or folder.name,
         answer=answer,
         tone=answer,
         search=search,
@@ -82,15 +86,17 @@ def render_runs_report(
         notes=trials_table.notes(summary),
         spreads=rows,
         recovery_ticks=ticks,
-        plots=_plots(summary) if shown and not search else [],
+        plots=_plots(summary) if varied_names and not search else [],
         caption=plot.plot_caption(summary),
         tables=trials_table.quantity_tables(summary),
         table_heading=quantity_table.HEADING,
         trials=[
-            _trial(
+            _trial_row(
                 trial,
                 _trial_label(
-                    trial["scenario"], ", ".join(f"{k} = {v}" for k, v in trial["values"].items()), trial
+                    trial["scenario"],
+                    ", ".join(f"{name} = {value}" for name, value in trial["values"].items()),
+                    trial,
                 ),
                 Path(os.path.relpath(trial["folder"], folder)).as_posix(),
             )
@@ -104,7 +110,8 @@ def _plots(summary: Mapping[str, Any]) -> list[str]:
     return [base64.b64encode(svg.encode()).decode() for svg in plot.plot_rows(summary)]
 
 
-def _times(recovery: Mapping[str, Any]) -> Times:
+def _recovery_times(recovery: Mapping[str, Any]) -> Times:
+    """Group a recovery's trials by their recovery time, for a dot plot."""
     times: Times = {}
     for number, seconds in enumerate(recovery["each_s"], 1):
         _add_recovery(times, seconds, recovery["within_s"], f"trial {number}")
@@ -117,11 +124,12 @@ def _add_recovery(times: Times, seconds: float | None, within_s: float | None, l
     times.setdefault(key, []).append(label)
 
 
-def _trial_label(name: str, which: str, trial: Mapping[str, Any]) -> str:
-    return " · ".join(filter(None, (name, which, "undisturbed" if trial["undisturbed"] else "")))
+def _trial_label(name: str, detail: str, trial: Mapping[str, Any]) -> str:
+    return " · ".join(filter(None, (name, detail, "undisturbed" if trial["undisturbed"] else "")))
 
 
-def _trial(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:
+def _trial_row(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:
+    """Return the template values for one trial's row, with the link to its report in ``folder``."""
     return {
         "name": name,
         "page": quote(f"{folder}/{FILE}"),

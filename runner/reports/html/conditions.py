@@ -29,17 +29,27 @@ def parameters(scenario: Scenario) -> list[str]:
 def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[str]]:
     """Split an expectation's reason into a common introduction and one item per condition that failed.
 
-    A condition's own reason may have semicolons, so only those in front of one separate items.
+    A cause's own reason may contain semicolons, so only the last semicolon before each cause separates items.
     """
     # A count at the end of a cause's reason may be of an earlier time, so its beginning is enough.
-    own = (one.reason if one.reason in reason else one.reason[:PREFIX_CHARS] for one in causes)
-    starts = sorted({reason.index(text) for text in own if text and text in reason})
-    cuts = [cut for a, b in pairwise(starts) if (cut := reason.rfind("; ", a, b)) >= 0]
-    if not cuts:
+    cause_texts = (
+        cause.reason if cause.reason in reason else cause.reason[:PREFIX_CHARS] for cause in causes
+    )
+    starts = sorted({reason.index(text) for text in cause_texts if text and text in reason})
+    separators = [
+        separator
+        for previous_start, next_start in pairwise(starts)
+        if (separator := reason.rfind("; ", previous_start, next_start)) >= 0
+    ]
+    if not separators:
         return reason, []
-    is_shared = all(cut + 2 in starts for cut in cuts)  # otherwise each item has its own time
-    first = starts[0] if is_shared else 0
-    bounds = zip([first, *(cut + 2 for cut in cuts)], [*cuts, len(reason)], strict=True)
+    has_shared_introduction = all(
+        separator + 2 in starts for separator in separators
+    )  # otherwise each item has its own time
+    first = starts[0] if has_shared_introduction else 0
+    bounds = zip(
+        [first, *(separator + 2 for separator in separators)], [*separators, len(reason)], strict=True
+    )
     return reason[:first].rstrip(), [reason[start:end] for start, end in bounds]
 
 

@@ -14,18 +14,19 @@ Times = Mapping[tuple[float, str], Sequence[str]]
 
 
 def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    """Return one row of dots per name, and the ticks of their shared axis."""
+    """Return a row of dots for each name in ``found``, and the ticks of their shared axis."""
     longest = max((seconds for times in found.values() for seconds, _ in times), default=0.0)
     scale = Scale(0.0, max(1.0, 1.05 * longest))
-    shown = [
+    rows = [
         {"name": name, "dots": [_dot(scale, *key, times[key]) for key in sorted(times)]}
         for name, times in found.items()
         if times
     ]
-    return shown, scale.ticks()
+    return rows, scale.ticks()
 
 
 def _dot(scale: Scale, seconds: float, kind: str, names: Sequence[str]) -> dict[str, Any]:
+    """Return a dot's position, tooltip and size, which grows with the root of the number of names."""
     size = round(min(24.0, 7 + 2.5 * (len(names) - 1) ** 0.5), 1)
     title = f"{format_duration(seconds)}: {format_names(names, MAX_NAMES)}"
     return {"left": scale.left(seconds), "size": size, "kind": kind, "title": title}

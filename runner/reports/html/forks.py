@@ -20,7 +20,7 @@ class ForkTracker:
     """Tracks fork IDs. Samples must arrive in order."""
 
     def __init__(self) -> None:
-        self._last: dict[str, int] = {}
+        self._last_ids: dict[str, int] = {}
 
     def assign(self, nodes: Mapping[str, NodeView], memory: FactHistory) -> Mapping[str, int | None]:
         """Return node → fork ID, or None if undetermined. Initially the largest fork has ID 0.
@@ -40,42 +40,58 @@ class ForkTracker:
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
                 assigned = self._split_forks(tips, ledger, memory.looked[0])
-                self._last.update({name: chain for name, chain in assigned.items() if chain is not None})
+                self._last_ids.update(
+                    {name: fork_id for name, fork_id in assigned.items() if fork_id is not None}
+                )
                 return assigned
-        if len(chains := set(map(self._last.get, heads))) == 1 and None not in chains:
-            return dict.fromkeys(heads, chains.pop())
+        if len(previous_ids := set(map(self._last_ids.get, heads))) == 1 and None not in previous_ids:
+            return dict.fromkeys(heads, previous_ids.pop())
         assigned = self._assign_ids([list(heads)])
-        self._last.update({name: chain for name, chain in assigned.items() if chain is not None})
+        self._last_ids.update({name: fork_id for name, fork_id in assigned.items() if fork_id is not None})
         return assigned
 
     def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
-        top = max(height for height, _ in tips.values())
-        near = {
-            n: ledger.reported_chain(n, tip, LAG, since)
-            for n, tip in tips.items()
-            if top - tip[0] <= MAX_BEHIND
+        """Group the nodes by chain, given their different tips, and return each node's fork ID.
+
+        A node far behind joins the fork that has its tip; if none has, its ID is None.
+        """
+        top_height = max(height for height, _ in tips.values())
+        near_chains = {
+            name: ledger.reported_chain(name, tip, LAG, since)
+            for name, tip in tips.items()
+            if top_height - tip[0] <= MAX_BEHIND
         }
-        main, *others = branches(near)
+        main, *others = branches(near_chains)
         # A branch without an observed conflict may be part of the main chain.
-        sides = [main, *(b for b in others if main.fork(b) is not None)]
-        assigned = self._assign_ids([b.nodes for b in sides])
-        chains = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
+        forks = [main, *(branch for branch in others if main.fork(branch) is not None)]
+        assigned = self._assign_ids([branch.nodes for branch in forks])
+        chains = [
+            ledger.reported_chain(branch.nodes[0], tips[branch.nodes[0]], LAG, since) for branch in forks
+        ]
         for node, (height, digest) in tips.items():
-            if node not in near:
-                same = (
-                    b.nodes[0] for b, chain in zip(sides, chains, strict=True) if chain.at(height) == digest
+            if node not in near_chains:
+                matching_forks = (
+                    branch.nodes[0]
+                    for branch, chain in zip(forks, chains, strict=True)
+                    if chain.at(height) == digest
                 )
-                assigned[node] = assigned.get(next(same, ""))
+                assigned[node] = assigned.get(next(matching_forks, ""))
         return {name: assigned.get(name) for name in tips}
 
-    def _assign_ids(self, sides: list[list[str]]) -> dict[str, int | None]:
+    def _assign_ids(self, forks: list[list[str]]) -> dict[str, int | None]:
         """Give each chain fork the ID that most of its nodes had before, the largest fork first."""
         taken: set[int] = set()
         assigned: dict[str, int | None] = {}
-        for nodes in sides:
-            had = [self._last[n] for n in nodes if n in self._last]
-            wanted = sorted(set(had) - taken, key=lambda chain: (-had.count(chain), chain))
-            number = wanted[0] if wanted else next(i for i in range(len(taken) + 1) if i not in taken)
-            taken.add(number)
-            assigned.update(dict.fromkeys(nodes, number))
+        for nodes in forks:
+            previous_ids = [self._last_ids[node] for node in nodes if node in self._last_ids]
+            preferred_ids = sorted(
+                set(previous_ids) - taken, key=lambda candidate: (-previous_ids.count(candidate), candidate)
+            )
+            fork_id = (
+                preferred_ids[0]
+                if preferred_ids
+                else next(i for i in range(len(taken) + 1) if i not in taken)
+            )
+            taken.add(fork_id)
+            assigned.update(dict.fromkeys(nodes, fork_id))
         return assigned

@@ -47,12 +47,12 @@ class LogClock:
         index = bisect_right(self.growth, (offset, inf))
         if index < len(self.growth):
             _, start, end = self.growth[index]
-            stamped = self._stamped(line, start)
+            stamped = self._time_from_timestamp(line, start)
             t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
         else:
             start_count = bisect_right(self.starts, (offset, inf))
             earliest = max(self._latest, self.starts[start_count - 1][1] if start_count else 0.0)
-            t = self._stamped(line, earliest) or self._crash_time(offset, line) or earliest
+            t = self._time_from_timestamp(line, earliest) or self._crash_time(offset, line) or earliest
         self._latest = max(self._latest, t)
         return self._latest
 
@@ -68,16 +68,17 @@ class LogClock:
             return None
         return t if FATAL.search(line) else None
 
-    def _stamped(self, line: str, earliest: float) -> float | None:
+    def _time_from_timestamp(self, line: str, earliest: float) -> float | None:
         """Return the first time from ``earliest`` at which the node's clock showed the line's timestamp."""
         if not (match := TIME_OF_DAY.search(line, 0, _PREFIX_CHARS)):
             return None
-        shown = 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}") - self.epoch
+        # Only minutes and seconds are read, because the comparison is modulo ``ZONE_STEP_S``.
+        stamp_s = 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}") - self.epoch
         for index in range(max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1), len(self.skews)):
             since, skew = self.skews[index]
-            low = max(earliest, since) - SLACK_S
-            wait = (shown - skew - low) % ZONE_STEP_S
+            lower_bound = max(earliest, since) - SLACK_S
+            delay_s = (stamp_s - skew - lower_bound) % ZONE_STEP_S
             until = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
-            if low + wait <= until and wait < ZONE_STEP_S / 2:
-                return low + wait
+            if lower_bound + delay_s <= until and delay_s < ZONE_STEP_S / 2:
+                return lower_bound + delay_s
         return None

@@ -62,7 +62,7 @@ class NodeLogs:
 
         Lines that the journal quotes are included even if their part of the log is not.
         """
-        seen, clock = set(), self._clock(node)
+        yielded, clock = set(), self._clock(node)
         if path := self._path(node):
             with suppress(OSError):
                 size = path.stat().st_size
@@ -71,10 +71,10 @@ class NodeLogs:
                 ranges = _ranges(size, limit, [0, *(clock.offset_at(t) or size for t in times)])
                 for offset, raw in _lines(path, ranges):
                     if text := printable(strip_escapes(raw).decode(errors="replace")):
-                        seen.add(text.strip()[:_COMPARED_CHARS])
+                        yielded.add(text.strip()[:_COMPARED_CHARS])
                         yield clock.time_of(offset, text), text
         quoted = ((t, printable(text)) for t, text in self._quoted[node])
-        yield from ((t, text) for t, text in quoted if text.strip()[:_COMPARED_CHARS] not in seen)
+        yield from ((t, text) for t, text in quoted if text.strip()[:_COMPARED_CHARS] not in yielded)
 
     def _clock(self, node: str) -> LogClock:
         if node not in self._clocks:
@@ -116,6 +116,8 @@ def _lines(path: Path, ranges: Iterable[tuple[int, int]]) -> Iterator[tuple[int,
         for start, end in ranges:
             file.seek(start)
             offset, lines = start, file.read(end - start).split(b"\n")
+            # Skip partial lines: the last unless the file ends there, and the first unless the file starts
+            # there.
             for line in lines[:-1] if file.read(1) else lines:
                 if offset != start or not start:
                     yield offset, line

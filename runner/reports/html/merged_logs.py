@@ -80,16 +80,23 @@ class _Kind:
     def match(self) -> Line | None:
         """The line of this kind that violated an expectation, if any."""
         matches = self.focus.matches
-        found = (
-            x for x in self.lines for node, text in matches if x.node == node and x.text.startswith(text)
+        matching = (
+            line
+            for line in self.lines
+            for node, text in matches
+            if line.node == node and line.text.startswith(text)
         )
-        return min(found, key=lambda line: abs(line.t - self.focus.at_s), default=None)
+        return min(matching, key=lambda line: abs(line.t - self.focus.at_s), default=None)
 
     @cached_property
     def example(self) -> Line:
         """The first line since the fault, preferably of a failing node; for a known kind, the latest."""
-        lines = self.lines if self.is_new else [x for x in reversed(self.lines) if x.t <= self.focus.at_s]
-        return self.match or next((x for x in lines if x.node in self.focus.nodes), self.lines[0])
+        lines = (
+            self.lines
+            if self.is_new
+            else [line for line in reversed(self.lines) if line.t <= self.focus.at_s]
+        )
+        return self.match or next((line for line in lines if line.node in self.focus.nodes), self.lines[0])
 
     def rank(self) -> tuple[float, ...]:
         """Sort by relevance: forbidden lines, new kinds, crashes, severity on failing nodes, then time."""
@@ -113,22 +120,27 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
     templates: dict[str, list[Line]] = defaultdict(list)
     for line in lines:
         templates[log_template(line.text)].append(line)
-    kinds = [_Kind(own, focus) for own in templates.values()]
+    kinds = [_Kind(template_lines, focus) for template_lines in templates.values()]
     kind_of = {line: kind for kind in kinds for line in kind.lines}
     notable = sorted(filter(_is_notable, kinds), key=_Kind.rank)[:MAX_KINDS]
-    kept = _most_relevant(lines, {kind.example for kind in notable}, focus)
-    index = {line: i for i, line in enumerate(kept)}
+    shown = _most_relevant(lines, {kind.example for kind in notable}, focus)
+    index = {line: i for i, line in enumerate(shown)}
     return {
-        "lines": [[x.t, x.node, kind_of[x].level, kind_of[x].is_new, compact(x.text)] for x in kept],
-        "kinds": [
-            [index[k.example], len(k.lines), len({x.node for x in k.lines}), bool(k.match)] for k in notable
+        "lines": [
+            [line.t, line.node, kind_of[line].level, kind_of[line].is_new, compact(line.text)]
+            for line in shown
         ],
-        "partial": logs.partial or len(kept) < len(lines),
+        "kinds": [
+            [index[kind.example], len(kind.lines), len({line.node for line in kind.lines}), bool(kind.match)]
+            for kind in notable
+        ],
+        "partial": logs.partial or len(shown) < len(lines),
         "estimated": logs.estimated,
     }
 
 
 def _is_notable(kind: _Kind) -> bool:
+    """Return whether a kind of line violated an expectation, is new, or is a recurring warning."""
     is_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
     recurs = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
     return bool(kind.match) or (kind.is_new and not is_frame) or recurs
@@ -161,9 +173,9 @@ def level_of(line: str) -> int:
 def compact(line: str) -> str:
     """Put a line's message first: drop a leading timestamp, and flatten JSON to ``message key=value``."""
     if line.startswith("{") and (fields := _json_fields(line)):
-        first = [str(fields.pop(key)) for key in ("level", "msg", "message") if key in fields]
-        keys = sorted(fields.keys() - {"ts", "time", "timestamp"}, key=lambda k: (k[:3] != "err", k))
-        return clean(" ".join([*first, *(f"{key}={fields[key]}" for key in keys)]))
+        leading = [str(fields.pop(key)) for key in ("level", "msg", "message") if key in fields]
+        keys = sorted(fields.keys() - {"ts", "time", "timestamp"}, key=lambda name: (name[:3] != "err", name))
+        return clean(" ".join([*leading, *(f"{key}={fields[key]}" for key in keys)]))
     if (stamp := _STAMP.search(line, 0, 64)) and stamp.start() < _STAMP_WITHIN_CHARS:
         return f"{line[: stamp.start()].strip()} {line[stamp.end() :]}".strip()
     return line

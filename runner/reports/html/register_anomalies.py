@@ -20,8 +20,14 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
     """Return the anomaly that a violation of ``linearizable`` names, in the format of a request's history."""
     keys = {cause.key for cause in causes}
     histories = (load.register for load in index.loads.values() if load.register)
-    for anomaly in (one for history in histories for one in history.anomalies if one.key in keys):
-        steps = [(one.start - index.start, _step(one)) for one in anomaly.operations if one.start > -inf]
+    for anomaly in (
+        candidate for history in histories for candidate in history.anomalies if candidate.key in keys
+    ):
+        steps = [
+            (operation.start - index.start, _describe_operation(operation))
+            for operation in anomaly.operations
+            if operation.start > -inf
+        ]
         if (hidden := len(steps) - MAX_STEPS) > 1:
             steps[MAX_STEPS // 2 : -MAX_STEPS // 2] = [
                 (steps[MAX_STEPS // 2][0], f"{hidden} more operations")
@@ -31,7 +37,8 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
     return None
 
 
-def _step(one: Operation) -> str:
-    return one.describe() + (
-        f", in {format_latency(1000 * (one.end - one.start))}" if one.outcome == OK else ""
+def _describe_operation(operation: Operation) -> str:
+    """Describe an operation, with its latency if it succeeded."""
+    return operation.describe() + (
+        f", in {format_latency(1000 * (operation.end - operation.start))}" if operation.outcome == OK else ""
     )

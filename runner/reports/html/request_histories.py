@@ -55,6 +55,7 @@ class Anomalies:
         return histories
 
     def _writes(self) -> Mapping[str, WritesByStream]:
+        """Return, by reader, the writes that it found lost or duplicated; none for stale reads."""
         if self.kind == "stale" or self.load.read_back is None:
             return {}
         return missing(self.load).lost if self.kind == "lost" else duplicates(self.load)
@@ -64,7 +65,8 @@ class Anomalies:
 
     def _in_order(self, writes: WritesByStream) -> Iterable[tuple[float, int, int]]:
         def scheduled(stream: Stream) -> Iterator[tuple[float, int, int]]:
-            return ((stream.due(n), stream.number, n) for n in writes[stream.number])
+            """Iterate over writes in scheduled order, as (time, stream number, request number)."""
+            return ((stream.due(request), stream.number, request) for request in writes[stream.number])
 
         return merge(*(scheduled(self._stream(number)) for number in writes))
 
@@ -82,7 +84,9 @@ class Anomalies:
                     stream, ()
                 ):
                     results["present"].append(reader)
-            for reader in (r for r, by_stream in writes.items() if number in by_stream.get(stream, ())):
+            for reader in (
+                candidate for candidate, by_stream in writes.items() if number in by_stream.get(stream, ())
+            ):
                 has_wrong_value = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
                 result = (
                     "another value" if has_wrong_value else "missing" if self.kind == "lost" else "duplicated"
@@ -111,17 +115,19 @@ def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], tim
     """Build a track that counts each node's sorted ``events`` up to each time."""
     track = Track(key, label, "number")
     for node, node_times in events.items():
-        for at, t in enumerate(times if node_times else times[:1]):
-            track.record(at, node, bisect_right(node_times, t) if at < len(times) - 1 else len(node_times))
+        for index, t in enumerate(times if node_times else times[:1]):
+            track.record(
+                index, node, bisect_right(node_times, t) if index < len(times) - 1 else len(node_times)
+            )
     return track
 
 
 def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
     """Build a track of the percentage of each node's latest requests that it acknowledged."""
-    track, width = Track(key, f"Acknowledged requests ({load.name})", "number", "%"), max(1.0, load.every)
+    track, window_s = Track(key, f"Acknowledged requests ({load.name})", "number", "%"), max(1.0, load.every)
     stride = 1 + len(load.streams) * len(times) // MAX_RATE_POINTS
     for node, stream in load.streams.items():
-        for at, t in islice(enumerate(times), 0, None, stride):
-            seen = tally([(stream, t - width, min(t, stream.due(stream.sent)))])
-            track.record(at, node, round(100 * seen.acknowledged / seen.due) if seen.due else None)
+        for index, t in islice(enumerate(times), 0, None, stride):
+            counts = tally([(stream, t - window_s, min(t, stream.due(stream.sent)))])
+            track.record(index, node, round(100 * counts.acknowledged / counts.due) if counts.due else None)
     return track

@@ -64,7 +64,12 @@ def render_run_report(
     focus = _focus(verdict, violations, timeline)
     data["tracks"] += [track.encoded(names) for track in explainer.tracks.values()]
     data["violations"] = [
-        {"at": v.at_s, "nodes": list(v.nodes), "charts": [asdict(c) for c in v.charts]} for v in violations
+        {
+            "at": violation.at_s,
+            "nodes": list(violation.nodes),
+            "charts": [asdict(chart) for chart in violation.charts],
+        }
+        for violation in violations
     ]
     data["logs"] = merged = merge_logs(logs, names, index.start, focus)
     return render_page(
@@ -96,8 +101,12 @@ def render_run_report(
 
 def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
     """Split the reasons between the header and a list below the violations."""
-    explained = {f"{v.name}: {v.reason}" for v in violations}
-    results = {f"{e['name']}: {e['reason']}" for e in verdict["expectations"]} if violations else set()
+    explained = {f"{violation.name}: {violation.reason}" for violation in violations}
+    results = (
+        {f"{expectation['name']}: {expectation['reason']}" for expectation in verdict["expectations"]}
+        if violations
+        else set()
+    )
     return {
         "reasons": [reason for reason in verdict["reasons"] if reason not in results],
         "other_results": [reason for reason in verdict["reasons"] if reason in results - explained],
@@ -110,13 +119,13 @@ def _focus(
     """Choose where the report opens: at the first violation, else an unknown result, else the first fault."""
     unknown = [row["at"] for row in timeline if row["tone"] == "unknown"]
     faults = [row["at"] for row in timeline if row["is_fault"]]
-    at_s = next(iter([*(v.at_s for v in violations), *unknown, *faults]), 0.0)
+    at_s = next(iter([*(violation.at_s for violation in violations), *unknown, *faults]), 0.0)
     return Focus(
         at_s,
         fault_s=min(first_fault_s(verdict), at_s),
         healed_s=max((t for t in _fault_end_times(verdict) if t <= at_s), default=at_s),
         nodes=frozenset(violations[0].nodes if violations else ()),
-        matches=frozenset(match for v in violations for match in v.matches),
+        matches=frozenset(match for violation in violations for match in violation.matches),
     )
 
 
@@ -132,11 +141,11 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSett
             for kind, label in LABELS.items()
         },
         "max_requests": MAX_HISTORIES,
-        "expectations": [_expectation(e) for e in verdict.get("expectations", ())],
+        "expectations": [_expectation_row(expectation) for expectation in verdict.get("expectations", ())],
         "spreads": recoveries,
         "recovery_ticks": ticks,
         "recovery": recovery_by_group(verdict),
-        "faults": [_fault(f, settings.describe(f["name"])) for f in faults],
+        "faults": [_fault_row(fault, settings.describe(fault["name"])) for fault in faults],
         "failed_conditions": failed_conditions,
         "propagation_rows": propagation_rows,
         "propagation_note": propagation_note,
@@ -147,24 +156,34 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSett
 
 
 def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
-    spans = [s for f in verdict.get("faults", ()) for s in f["intervals"]]
-    return [s[key] for s in spans for key in ("ended_s", "healed_s") if s.get(key) is not None]
+    intervals = [interval for fault in verdict.get("faults", ()) for interval in fault["intervals"]]
+    return [
+        interval[key]
+        for interval in intervals
+        for key in ("ended_s", "healed_s")
+        if interval.get(key) is not None
+    ]
 
 
 def _metadata(
     scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], times: Sequence[float]
 ) -> list[tuple[str, str]]:
-    header, scene = next(iter(journal), {"event": "run"}), RunState()
-    scene.feed(header)
-    listed = next((e for e in journal if e["event"] in ("programs", "steady")), {}).get("programs", ())
-    programs = sorted({PurePosixPath(one["program"]).name for one in listed if one.get("program")})
+    """Return the (label, value) pairs that describe a run in the report's header, without empty ones."""
+    header, state = next(iter(journal), {"event": "run"}), RunState()
+    state.feed(header)
+    program_entries = next((event for event in journal if event["event"] in ("programs", "steady")), {}).get(
+        "programs", ()
+    )
+    programs = sorted(
+        {PurePosixPath(entry["program"]).name for entry in program_entries if entry.get("program")}
+    )
     fields = {
         "run": verdict.get("run"),
         "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"
         if header.get("wall")
         else "",
         "duration": format_duration(times[-1] - times[0]) if times else "",
-        "network": f"{scene.census()}, {scenario.network.driver}",
+        "network": f"{state.census()}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
         "seatrial": verdict.get("seatrial"),
         "programs": ", ".join(programs),
@@ -173,67 +192,79 @@ def _metadata(
     return [(label, str(value)) for label, value in fields.items() if value not in (None, "")]
 
 
-def _expectation(one: Mapping[str, Any]) -> dict[str, Any]:
-    nodes = one.get("nodes") or {}
-    groups: dict[tuple[str, str], list[str]] = {}
+def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the template values of an expectation, with its nodes grouped by verdict and reason."""
+    nodes = expectation.get("nodes") or {}
+    nodes_by_result: dict[tuple[str, str], list[str]] = {}
     for name, node_result in nodes.items():
-        groups.setdefault((node_result["verdict"], node_result["reason"]), []).append(name)
-    order = sorted(groups, key=lambda g: (("violated", "unknown", "held").index(g[0]), -len(groups[g])))
+        nodes_by_result.setdefault((node_result["verdict"], node_result["reason"]), []).append(name)
+    worst_first = sorted(
+        nodes_by_result,
+        key=lambda result: (("violated", "unknown", "held").index(result[0]), -len(nodes_by_result[result])),
+    )
     return {
-        "name": one["name"],
-        "verdict": one["verdict"],
-        "coverage": coverage_text(one),
-        "caveats": one.get("caveats", ()),
-        "remedy": one.get("remedy", ""),
-        "recovered": format_duration(one.get("recovery_s")),
-        "within": format_duration(one.get("within_s")),
-        "reason": one.get("reason", ""),
-        "causes": [*map(Cause.from_json, one.get("causes", ()))],
+        "name": expectation["name"],
+        "verdict": expectation["verdict"],
+        "coverage": coverage_text(expectation),
+        "caveats": expectation.get("caveats", ()),
+        "remedy": expectation.get("remedy", ""),
+        "recovered": format_duration(expectation.get("recovery_s")),
+        "within": format_duration(expectation.get("within_s")),
+        "reason": expectation.get("reason", ""),
+        "causes": [*map(Cause.from_json, expectation.get("causes", ()))],
         "nodes": count(len(nodes), "node"),
         "groups": [
-            {"verdict": g[0], "reason": g[1], "names": format_names(groups[g], MAX_NAMES)}
-            for g in order[:MAX_GROUPS]
+            {
+                "verdict": result[0],
+                "reason": result[1],
+                "names": format_names(nodes_by_result[result], MAX_NAMES),
+            }
+            for result in worst_first[:MAX_GROUPS]
         ],
     }
 
 
 def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str], list[str]]]:
     """Group nodes by recovery time for each ``after`` expectation, marking the faulted nodes."""
-    hit = {f["name"]: set(f.get("targets", ())) for f in verdict.get("faults", ())}
-    everybody = set().union(*hit.values())
+    targets_by_fault = {fault["name"]: set(fault.get("targets", ())) for fault in verdict.get("faults", ())}
+    all_targets = set().union(*targets_by_fault.values())
     by_name: dict[str, dict[tuple[float, str], list[str]]] = {}
-    for one in verdict.get("expectations", ()):
-        for name, node_result in (one.get("nodes") or {}).items() if one["phase"] == "after" else ():
+    for expectation in verdict.get("expectations", ()):
+        for name, node_result in (
+            (expectation.get("nodes") or {}).items() if expectation["phase"] == "after" else ()
+        ):
             if node_result.get("recovery_s") is not None:
-                kind = "hit" if name in hit.get(one.get("of", ""), everybody) else ""
+                kind = "hit" if name in targets_by_fault.get(expectation.get("of", ""), all_targets) else ""
                 key = round(node_result["recovery_s"], 1), kind
-                by_name.setdefault(one["name"], {}).setdefault(key, []).append(name)
+                by_name.setdefault(expectation["name"], {}).setdefault(key, []).append(name)
     return by_name
 
 
-def _fault(one: Mapping[str, Any], settings: Sequence[str]) -> dict[str, Any]:
-    spans = one.get("intervals") or ()
-    force, healed = evidence_cells(one)
-    proved = one.get("effective") is True and one.get("healed") is not False
-    has_failed = one.get("effective") is False or one.get("healed") is False
+def _fault_row(fault: Mapping[str, Any], settings: Sequence[str]) -> dict[str, Any]:
+    """Return the template values of a fault: its targets, and whether effect and heal were verified."""
+    intervals = fault.get("intervals") or ()
+    effect_cell, heal_cell = evidence_cells(fault)
+    is_verified = fault.get("effective") is True and fault.get("healed") is not False
+    has_failed = fault.get("effective") is False or fault.get("healed") is False
     return {
-        "name": one["name"],
-        "kind": one["kind"] + (f", {len(spans)} times" if len(spans) > 1 else ""),
+        "name": fault["name"],
+        "kind": fault["kind"] + (f", {len(intervals)} times" if len(intervals) > 1 else ""),
         "settings": settings,
-        "hit": format_names(one.get("targets", ()), MAX_NAMES),
-        "force": force[0],
-        "gone": healed[0],
-        "tone": "held" if proved else "violated" if has_failed else "unknown",
-        "reason": one.get("reason") or "",
-        "evidence": [_evidence(e) for e in one.get("evidence", ())],
-        "measurements": count(len(one.get("evidence", ())), "measurement"),
+        "hit": format_names(fault.get("targets", ()), MAX_NAMES),
+        "force": effect_cell[0],
+        "gone": heal_cell[0],
+        "tone": "held" if is_verified else "violated" if has_failed else "unknown",
+        "reason": fault.get("reason") or "",
+        "evidence": [_evidence_row(item) for item in fault.get("evidence", ())],
+        "measurements": count(len(fault.get("evidence", ())), "measurement"),
     }
 
 
-def _evidence(item: Mapping[str, Any]) -> dict[str, Any]:
+def _evidence_row(item: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the template values of one measurement of a fault's effect."""
     agrees = item.get("agrees")
     return {
-        **{k: str(item.get(k, "")) for k in ("what", "expected", "seen")},
+        **{key: str(item.get(key, "")) for key in ("what", "expected", "seen")},
         "tone": TONES[agrees],
         "word": {True: "as expected", False: "mismatch", None: "not measured"}[agrees],
         "when": "" if item.get("at_s") is None else f" at {format_timestamp(item['at_s'])}",

@@ -58,7 +58,9 @@ class Recording:
 
     def __post_init__(self) -> None:
         self._index = {name: i for i, name in enumerate(self.names)}
-        self._reported = {fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)}
+        self._fact_tracks = {
+            fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)
+        }
         self._hashes = {
             fact: Track(f"hash:{fact}", f"Hash of {fact} at height {height}", "text")
             for fact, height in self.conflicts.items()
@@ -66,19 +68,21 @@ class Recording:
         self._graphs: dict[str, graph_algorithms.Edges] = {}
         self._cuts: object = None
         self._chains = defaultdict[str, ForkTracker](ForkTracker)
-        self._at = -1
+        self._last_bucket = -1
         self._skews: dict[str, Any] = {}
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
-        requested = {fact: track for fact, track in self._reported.items() if fact in history.memory.known}
-        self._nodes(at, snapshot.nodes, requested)
+        requested = {fact: track for fact, track in self._fact_tracks.items() if fact in history.memory.known}
+        self._record_nodes(at, snapshot.nodes, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
         for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
             members = history.memory.layers.members.get(layer)
             nodes = (
-                {n: seen for n, seen in snapshot.nodes.items() if n in members} if members else snapshot.nodes
+                {name: view for name, view in snapshot.nodes.items() if name in members}
+                if members
+                else snapshot.nodes
             )
             self.chain.record_all(at, self._chains[layer].assign(nodes, memory))
         self._record_edges(
@@ -86,66 +90,87 @@ class Recording:
         )
         self._record_partitions(at, snapshot)
 
-    def _nodes(self, at: int, nodes: Mapping[str, NodeView], requested: Mapping[str, Track]) -> None:
+    def _record_nodes(
+        self, bucket: int, nodes: Mapping[str, NodeView], requested: Mapping[str, Track]
+    ) -> None:
+        """Record each node's state, height, clock skew and requested facts in a time bucket."""
         # One comprehension per track, because this runs for every node in every sample.
-        states = {name: _state(node.status, node.answers) for name, node in nodes.items()}
-        if at == self._at:
+        states = {name: _state_index(node.status, node.answers) for name, node in nodes.items()}
+        if bucket == self._last_bucket:
             states = {name: max(state, int(self.state.latest(name) or 0)) for name, state in states.items()}
-        self._at = at
-        self.state.record_all(at, states)
+        self._last_bucket = bucket
+        self.state.record_all(bucket, states)
         facts = [(name, node.facts if node.answers else {}) for name, node in nodes.items()]
-        heights = {n: h if type(h := of.get("height")) is int else _height(of) for n, of in facts}
-        self.height.record_all(at, heights)
-        if (skews := {name: of.get("clock_error") for name, of in facts}) != self._skews:
+        heights = {
+            node_name: height if type(height := node_facts.get("height")) is int else _height(node_facts)
+            for node_name, node_facts in facts
+        }
+        self.height.record_all(bucket, heights)
+        if (skews := {name: node_facts.get("clock_error") for name, node_facts in facts}) != self._skews:
             self._skews = skews
-            rounded = {n: round(s, 2) if isinstance(s, int | float) else None for n, s in skews.items()}
-            self.clock.record_all(at, rounded)
+            rounded = {
+                node_name: round(skew, 2) if isinstance(skew, int | float) else None
+                for node_name, skew in skews.items()
+            }
+            self.clock.record_all(bucket, rounded)
         for fact, track in requested.items():
-            track.record_all(at, {name: _track_value(of.get(fact), track) for name, of in facts})
+            track.record_all(
+                bucket, {name: _track_value(node_facts.get(fact), track) for name, node_facts in facts}
+            )
 
-    def _record_crashes(self, at: int, snapshot: Snapshot, history: History) -> None:
+    def _record_crashes(self, bucket: int, snapshot: Snapshot, history: History) -> None:
+        """Mark the nodes that have crashed and are not shown as down."""
         processes = history.memory.processes
         for name in {
             crash.node for crash in processes.crashes if crash.t <= snapshot.t
         } & snapshot.nodes.keys():
             if snapshot.nodes[name].status != "down" and processes.was_stopped(name, snapshot.t, 0.0):
-                self.state.record(at, name, STATES.index("crashed"))
+                self.state.record(bucket, name, STATES.index("crashed"))
 
-    def _record_derived(self, at: int, snapshot: Snapshot, history: History) -> None:
+    def _record_derived(self, bucket: int, snapshot: Snapshot, history: History) -> None:
+        """Record the computed facts, and each node's hash at the height of a conflict."""
         zero = history.zero or 0.0
         for fact in self.computed:
             view, track = (
                 view_of(history, snapshot, phase="always", since=zero, begun=zero, units={}),
-                self._reported[fact],
+                self._fact_tracks[fact],
             )
             for name, node in snapshot.nodes.items():
                 track.record(
-                    at, name, _track_value(value_of(view, name, fact), track) if node.answers else None
+                    bucket, name, _track_value(value_of(view, name, fact), track) if node.answers else None
                 )
         for fact, height in self.conflicts.items():
             if ledger := history.memory.ledgers.get(fact):
                 ledger.flush()
                 for name in (name for name, chain in ledger.latest.items() if height in chain):
-                    self._hashes[fact].record(at, name, ledger.latest[name][height])
+                    self._hashes[fact].record(bucket, name, ledger.latest[name][height])
 
     def _record_edges(
-        self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]
+        self, bucket: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]
     ) -> None:
+        """Record the edges that each graph gained and lost, ignoring those of helpers."""
         for kind, edges in graphs.items():
-            before = self._graphs.get(kind)
-            if edges is None or edges is before:
+            previous = self._graphs.get(kind)
+            if edges is None or edges is previous:
                 continue
-            old, new = (set(filter(helpers.isdisjoint, pairs)) for pairs in (before or (), edges))
+            old, new = (set(filter(helpers.isdisjoint, pairs)) for pairs in (previous or (), edges))
             if old != new:
-                self.edges.setdefault(kind, []).append([at, self._pairs(new - old), self._pairs(old - new)])
+                self.edges.setdefault(kind, []).append(
+                    [bucket, self._edge_indexes(new - old), self._edge_indexes(old - new)]
+                )
             self._graphs[kind] = edges
 
-    def _pairs(self, edges: Iterable[tuple[str, str]]) -> list[int]:
+    def _edge_indexes(self, edges: Iterable[tuple[str, str]]) -> list[int]:
         """Flatten edges to a list of node indexes, two per edge."""
-        known = ((self._index.get(a), self._index.get(b)) for a, b in edges)
-        return [i for pair in sorted(p for p in known if None not in p) for i in pair if i is not None]
+        index_pairs = ((self._index.get(node), self._index.get(peer)) for node, peer in edges)
+        return [
+            index
+            for pair in sorted(candidate for candidate in index_pairs if None not in candidate)
+            for index in pair
+            if index is not None
+        ]
 
-    def _record_partitions(self, at: int, snapshot: Snapshot) -> None:
+    def _record_partitions(self, bucket: int, snapshot: Snapshot) -> None:
         """Record how many nodes each node is partitioned from, in at least one direction.
 
         Observed reachability takes precedence over the commanded partition.
@@ -156,22 +181,31 @@ class Recording:
             return
         self._cuts = reach
         blocks, cut = reach or ((), frozenset())
-        apart = {frozenset(pair) for pair in cut}
-        lost = dict.fromkeys(self.names, 0)
+        cut_block_pairs = {frozenset(pair) for pair in cut}
+        cut_off_counts = dict.fromkeys(self.names, 0)
         for i, members in enumerate(blocks):
-            others = sum(len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in apart)
-            lost.update(dict.fromkeys(members & lost.keys(), others))
-        self.cut.record_all(at, lost)
+            cut_off_count = sum(
+                len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in cut_block_pairs
+            )
+            cut_off_counts.update(dict.fromkeys(members & cut_off_counts.keys(), cut_off_count))
+        self.cut.record_all(bucket, cut_off_counts)
 
     def tracks(self) -> list[Track]:
         """Return the per-node time series that have data, starting with the node states."""
-        reported = [track for track in self._reported.values() if track.has_data][:MAX_FACTS]
+        reported = [track for track in self._fact_tracks.values() if track.has_data][:MAX_FACTS]
         return [
             self.state,
             *(
-                t
-                for t in (self.chain, self.height, *reported, *self._hashes.values(), self.clock, self.cut)
-                if t.has_data
+                candidate
+                for candidate in (
+                    self.chain,
+                    self.height,
+                    *reported,
+                    *self._hashes.values(),
+                    self.clock,
+                    self.cut,
+                )
+                if candidate.has_data
             ),
         ]
 
@@ -195,12 +229,12 @@ def record(
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
-    each, seen = max(1, -(-len(index.samples) // MAX_BUCKETS)), 0
+    samples_per_bucket, sample_count = max(1, -(-len(index.samples) // MAX_BUCKETS)), 0
     for event in journal:
         for snapshot in history.feed(event):
-            if seen % each == 0:
+            if sample_count % samples_per_bucket == 0:
                 recording.times.append(0.0)
-            seen += 1
+            sample_count += 1
             recording.times[-1] = round(snapshot.t - index.start, 2)
             recording.add_snapshot(len(recording.times) - 1, snapshot, history)
     kind = "overlay" if "overlay" in recording.edges else "sockets"
@@ -222,22 +256,24 @@ def _membership(roster: Roster) -> dict[str, Any]:
     return {
         "helpers": sorted(index[name] for name in roster.helpers),
         "participants": [
-            [name, [index[n] for n in clients]] for name, clients in participants.members.items()
+            [name, [index[client] for client in clients]] for name, clients in participants.members.items()
         ],
         "voteless": [i for name, i in index.items() if not participants.carries_votes(name)],
     }
 
 
 @cache
-def _state(status: str, answers: bool | None) -> int:
+def _state_index(status: str, responds: bool | None) -> int:
+    """Return a node's index in ``STATES``, from its process status and whether it responds."""
     if status != "running":
         return STATES.index(status) if status in STATES else STATES.index("down")
-    if answers is None:
+    if responds is None:
         return STATES.index("not observed")
-    return STATES.index("up" if answers else "silent")
+    return STATES.index("up" if responds else "silent")
 
 
 def _height(facts: Mapping[str, Any]) -> Value:
+    """Return a node's ``height`` fact, or else the height of its ``head``."""
     height, head = facts.get("height"), facts.get("head")
     if height is None and head is not None and is_point(head):
         height = head[0]

@@ -18,7 +18,7 @@ class Track:
     label: str
     kind: Literal["state", "chain", "number", "text"]
     unit: str = ""
-    _now: dict[str, Value] = field(default_factory=dict)
+    _latest: dict[str, Value] = field(default_factory=dict)
     _changes: dict[str, list[Any]] = field(default_factory=dict)
 
     @property
@@ -27,29 +27,30 @@ class Track:
         return bool(self._changes)
 
     def record(self, at: int, node: str, value: Value) -> None:
-        """Record a node's value; the last value for a sample index wins."""
+        """Record a node's value at the sample index ``at``; the last value for an index wins."""
         self.record_all(at, {node: value})
 
     def record_all(self, at: int, values: Mapping[str, Value]) -> None:
-        """Record the values of several nodes."""
-        now, known = self._now, self._changes
-        if values == now:
+        """Record the values of several nodes at the sample index ``at``, storing only the changes."""
+        latest, changes_by_node = self._latest, self._changes
+        if values == latest:
             return
         for node, value in values.items():
-            if now.get(node) == value:
+            if latest.get(node) == value:
                 continue
-            changes = known.get(node)
+            changes = changes_by_node.get(node)
             if changes is None:
-                known[node] = [at, value]
+                changes_by_node[node] = [at, value]
+            # ``changes`` alternates sample indexes and values.
             elif changes[-2] == at:
                 changes[-1] = value
             else:
                 changes += (at, value)
-        now.update(values)
+        latest.update(values)
 
     def latest(self, node: str) -> Value:
         """Return the node's latest value."""
-        return self._now.get(node)
+        return self._latest.get(node)
 
     def encoded(self, nodes: Sequence[str]) -> dict[str, Any]:
         """Encode the track for ``page.js`` as distinct rows plus each node's row index.
@@ -59,26 +60,32 @@ class Track:
         thousandths (``per``).
         """
         texts: dict[str, int] = {}
-        distinct: dict[tuple[Any, ...], int] = {}
-        of = [distinct.setdefault(tuple(self._changes.get(node, ())), len(distinct)) for node in nodes]
-        has_fractions = any(isinstance(v, float) and v != int(v) for row in distinct for v in row[1::2])
-        per = MILLI if self.kind == "number" and has_fractions else 1
+        distinct_rows: dict[tuple[Any, ...], int] = {}
+        row_indexes = [
+            distinct_rows.setdefault(tuple(self._changes.get(node, ())), len(distinct_rows)) for node in nodes
+        ]
+        has_fractions = any(
+            isinstance(number_or_text, float) and number_or_text != int(number_or_text)
+            for row in distinct_rows
+            for number_or_text in row[1::2]
+        )
+        scale = MILLI if self.kind == "number" and has_fractions else 1
         rows = []
-        for changes in distinct:
-            row, last, before = [], 0, 0
+        for changes in distinct_rows:
+            row, previous_at, previous_number = [], 0, 0
             for at, value in zip(changes[::2], changes[1::2], strict=True):
-                row.append(at - last)
-                last = at
+                row.append(at - previous_at)
+                previous_at = at
                 if value is None:
                     row.append(None)
                     continue
                 number = (
                     texts.setdefault(str(value), len(texts))
                     if self.kind == "text"
-                    else round(float(value) * per)
+                    else round(float(value) * scale)
                 )
-                row.append(number - before)
-                before = number
+                row.append(number - previous_number)
+                previous_number = number
             rows.append(row)
         data = {"key": self.key, "label": self.label, "kind": self.kind, "unit": self.unit}
-        return {**data, "per": per, "texts": list(texts), "rows": rows, "of": of}
+        return {**data, "per": scale, "texts": list(texts), "rows": rows, "of": row_indexes}
