@@ -19,34 +19,48 @@ def jepsen_history(operations: Iterable[Operation]) -> Iterator[str]:
     A Jepsen process has one operation in flight, and none after an indefinite write. Requests overlap, so
     each gets the lowest process number that is free.
     """
+    # Each event is (time, is completion, process, type, operation).
     events = []
-    for process, one in _with_processes(operations):
-        events.append((one.start, False, process, "invoke", one))
-        is_harmless = one.kind == READ and one.outcome != OK
+    for process, operation in _with_processes(operations):
+        events.append((operation.start, False, process, "invoke", operation))
+        is_failed_read = operation.kind == READ and operation.outcome != OK
         events.append(
-            (one.end, True, process, "fail" if is_harmless else _TYPES.get(one.outcome, "fail"), one)
+            (
+                operation.end,
+                True,
+                process,
+                "fail" if is_failed_read else _TYPES.get(operation.outcome, "fail"),
+                operation,
+            )
         )
-    for index, (t, _, process, kind, one) in enumerate(sorted(events, key=lambda event: event[:3])):
-        value = _edn(None if one.kind == READ and kind != "ok" else one.value)
-        if one.kind == CAS:
-            value = f"[{_edn(one.expected)} {value}]"
+    for index, (t, _, process, event_type, operation) in enumerate(
+        sorted(events, key=lambda event: event[:3])
+    ):
+        value = _edn(None if operation.kind == READ and event_type != "ok" else operation.value)
+        if operation.kind == CAS:
+            value = f"[{_edn(operation.expected)} {value}]"
         yield (
-            f"{{:index {index}, :time {round(t * 1e9)}, :type :{kind}, :process {process}, :f :{one.kind}, "
-            f":value [{_edn(one.key)} {value}], :node {_edn(one.node)}}}\n"
+            f"{{:index {index}, :time {round(t * 1e9)}, :type :{event_type}, :process {process}, "
+            f":f :{operation.kind}, "
+            f":value [{_edn(operation.key)} {value}], :node {_edn(operation.node)}}}\n"
         )
 
 
 def _with_processes(operations: Iterable[Operation]) -> Iterator[tuple[int, Operation]]:
+    """Yield each operation, in order of start, with the lowest process number that is free.
+
+    A write with an unknown outcome never frees its process.
+    """
     busy: list[tuple[float, int]] = []
     free: list[int] = []
     unused = count()
-    for one in sorted(operations, key=lambda one: one.start):
-        while busy and busy[0][0] < one.start:
+    for operation in sorted(operations, key=lambda operation: operation.start):
+        while busy and busy[0][0] < operation.start:
             heappush(free, heappop(busy)[1])
         process = heappop(free) if free else next(unused)
-        if one.outcome != UNKNOWN or one.kind == READ:
-            heappush(busy, (one.end, process))
-        yield process, one
+        if operation.outcome != UNKNOWN or operation.kind == READ:
+            heappush(busy, (operation.end, process))
+        yield process, operation
 
 
 def _edn(text: str | None) -> str:

@@ -21,15 +21,15 @@ _FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 def junit(verdicts: Iterable[Mapping[str, Any]], *, took_s: Sequence[float] = ()) -> str:
     """Return JUnit XML for these verdicts; ``took_s`` gives each run's duration, if known."""
     root = ET.Element("testsuites", name="seatrial")
-    times: Counter[str] = Counter()
+    name_counts: Counter[str] = Counter()
     for i, verdict in enumerate(verdicts):
         name = _xml_text(verdict.get("scenario", {}).get("name") or "scenario")
-        times[name] += 1
-        if times[name] > 1:  # CI systems drop cases with duplicate names
-            name = f"{name} ({times[name]})"
+        name_counts[name] += 1
+        if name_counts[name] > 1:  # CI systems drop cases with duplicate names
+            name = f"{name} ({name_counts[name]})"
         root.append(_suite(name, verdict, took_s[i] if i < len(took_s) else None))
     for key in ("tests", "failures", "errors"):
-        root.set(key, str(sum(int(s.get(key, "0")) for s in root)))
+        root.set(key, str(sum(int(suite.get(key, "0")) for suite in root)))
     ET.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
 
@@ -44,22 +44,22 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
     for series in gate["series"]:
         name = _xml_text(series["name"])
         suite = ET.SubElement(root, "testsuite", name=name)
-        for trial in (t for t in gate["trials"] if t["series"] == series["name"]):
-            fault = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
-            fault = "failure" if trial["left_unwell"] else fault
-            fault = "" if gate["answer"] == "launch" else fault
+        for trial in (candidate for candidate in gate["trials"] if candidate["series"] == series["name"]):
+            outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
+            outcome_tag = "failure" if trial["left_unwell"] else outcome_tag
+            outcome_tag = "" if gate["answer"] == "launch" else outcome_tag
             label = f"{name} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
-            reasons = [str(r) for r in trial["reasons"]]
-            case = _case(name, label, fault, reasons[0] if reasons else "", reasons[1:])
+            reasons = [str(reason) for reason in trial["reasons"]]
+            case = _case(name, label, outcome_tag, reasons[0] if reasons else "", reasons[1:])
             case.set("time", f"{trial['took_s']:.3f}")
-            if not fault and trial["verdict"] != "held":
+            if not outcome_tag and trial["verdict"] != "held":
                 ET.SubElement(case, "system-out").text = _xml_text(
                     "\n".join([str(trial["verdict"]), *reasons])
                 )
             suite.append(case)
         suite.set("tests", str(len(suite)))
-        suite.set("failures", str(sum(c.find("failure") is not None for c in suite)))
-        suite.set("errors", str(sum(c.find("error") is not None for c in suite)))
+        suite.set("failures", str(sum(element.find("failure") is not None for element in suite)))
+        suite.set("errors", str(sum(element.find("error") is not None for element in suite)))
     answer = ET.SubElement(root, "testsuite", name="answer", tests="1", failures="0", errors="0")
     kind = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
     answer.append(_case("answer", str(gate["answer"]), kind, "; ".join(map(str, gate["reasons"]))))
@@ -71,17 +71,19 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
 
 
 def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None) -> ET.Element:
+    """Build one run's suite. If the run did not pass but no case says so, add an error case."""
     suite = ET.Element("testsuite", name=name)
-    cases = [_expectation(name, e) for e in verdict.get("expectations", ())]
-    cases += [_fault(name, f) for f in verdict.get("faults", ())]
-    if not any(len(c) for c in cases) and (verdict.get("verdict"), verdict.get("exit_code", 0)) != (
+    cases = [_expectation_case(name, expectation) for expectation in verdict.get("expectations", ())]
+    cases += [_fault_case(name, fault) for fault in verdict.get("faults", ())]
+    # A case has a child element only if it is a failure or an error.
+    if not any(len(case) for case in cases) and (verdict.get("verdict"), verdict.get("exit_code", 0)) != (
         "held",
         0,
     ):
         cases.append(_case(name, "verdict", "error", "; ".join(verdict.get("reasons", ())) or "no verdict"))
     suite.set("tests", str(len(cases)))
-    suite.set("failures", str(sum(c.find("failure") is not None for c in cases)))
-    suite.set("errors", str(sum(c.find("error") is not None for c in cases)))
+    suite.set("failures", str(sum(case.find("failure") is not None for case in cases)))
+    suite.set("errors", str(sum(case.find("error") is not None for case in cases)))
     suite.set("skipped", "0")
     suite.set("time", f"{took_s or 0:.3f}")
     properties = ET.SubElement(suite, "properties")
@@ -94,19 +96,20 @@ def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None) -> ET.El
     return suite
 
 
-def _expectation(suite: str, row: Mapping[str, Any]) -> ET.Element:
-    fault = {"held": "", "violated": "failure"}.get(str(row.get("verdict")), "error")
+def _expectation_case(suite: str, row: Mapping[str, Any]) -> ET.Element:
+    """Build an expectation's case, which lists the nodes on which the expectation did not hold."""
+    outcome_tag = {"held": "", "violated": "failure"}.get(str(row.get("verdict")), "error")
     nodes = [
         f"{name}: {node.get('verdict')}: {node.get('reason')}"
         for name, node in (row.get("nodes") or {}).items()
         if node.get("verdict") != "held"
     ]
-    case = _case(f"{suite}.expectations", row["name"], fault, row.get("reason", ""), nodes)
+    case = _case(f"{suite}.expectations", row["name"], outcome_tag, row.get("reason", ""), nodes)
     case.set("time", f"{row.get('recovery_s') or 0:.3f}")
     return case
 
 
-def _fault(suite: str, row: Mapping[str, Any]) -> ET.Element:
+def _fault_case(suite: str, row: Mapping[str, Any]) -> ET.Element:
     """Build a fault's case. An unverified or unhealed fault is an ``error``, never a ``failure``."""
     problems = []
     if row.get("effective") is not True:
@@ -120,8 +123,9 @@ def _fault(suite: str, row: Mapping[str, Any]) -> ET.Element:
     elif row.get("healed") is None and not row.get("permanent"):
         problems.append("the heal was not verified")
     evidence = [
-        f"{e.get('what')}: expected {e.get('expected')}, observed {e.get('seen')} (at {e.get('at_s')} s)"
-        for e in row.get("evidence", ())
+        f"{item.get('what')}: expected {item.get('expected')}, observed {item.get('seen')} "
+        f"(at {item.get('at_s')} s)"
+        for item in row.get("evidence", ())
     ]
     name = f"{row['name']} ({row.get('kind')}) took effect and is gone"
     if row.get("kind") == "activity":
@@ -130,12 +134,15 @@ def _fault(suite: str, row: Mapping[str, Any]) -> ET.Element:
     return _case(f"{suite}.faults", name, "error" if problems else "", "; ".join(problems), evidence)
 
 
-def _case(of: str, name: str, fault: str, message: str, details: Sequence[str] = ()) -> ET.Element:
-    case = ET.Element("testcase", classname=_xml_text(of), name=_xml_text(name), time="0.000")
-    if fault:
-        kind = "violated" if fault == "failure" else "unknown"
-        inner = ET.SubElement(case, fault, message=_xml_text(message), type=kind)
-        inner.text = _xml_text("\n".join([str(message), *details]))
+def _case(
+    class_name: str, name: str, outcome_tag: str, message: str, details: Sequence[str] = ()
+) -> ET.Element:
+    """Build a test case. ``outcome_tag`` is ``failure``, ``error``, or empty for a pass."""
+    case = ET.Element("testcase", classname=_xml_text(class_name), name=_xml_text(name), time="0.000")
+    if outcome_tag:
+        kind = "violated" if outcome_tag == "failure" else "unknown"
+        element = ET.SubElement(case, outcome_tag, message=_xml_text(message), type=kind)
+        element.text = _xml_text("\n".join([str(message), *details]))
     return case
 
 

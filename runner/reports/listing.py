@@ -17,8 +17,12 @@ from runner.scenario.yaml_parser import MAX_BYTES, read
 
 def scenario_rows(folder: Path) -> list[dict[str, Any]]:
     """Return the file, name and description of every scenario below a folder."""
-    files = [p for p in sorted(folder.rglob("*.yaml")) if _is_scenario(p) and not _inside_run(p, folder)]
-    return [_scenario_row(p) for p in files]
+    files = [
+        path
+        for path in sorted(folder.rglob("*.yaml"))
+        if _is_scenario(path) and not _inside_run(path, folder)
+    ]
+    return [_scenario_row(path) for path in files]
 
 
 def run_row(run: Path) -> dict[str, Any]:
@@ -37,12 +41,17 @@ def run_row(run: Path) -> dict[str, Any]:
 
 def region_rows() -> list[dict[str, str]]:
     """Return the name, description and source of every region set."""
-    return [{"name": s.name, "about": s.about, "source": s.source} for s in region_sets().values()]
+    return [
+        {"name": region_set.name, "about": region_set.about, "source": region_set.source}
+        for region_set in region_sets().values()
+    ]
 
 
 def _inside_run(file: Path, top: Path) -> bool:
     """Return whether a file is in a run directory below ``top``, such as a run's scenario copy."""
-    return any(RunDirectory(p).has_journal for p in file.parents if p == top or top in p.parents)
+    return any(
+        RunDirectory(parent).has_journal for parent in file.parents if parent == top or top in parent.parents
+    )
 
 
 def _is_scenario(file: Path) -> bool:

@@ -41,14 +41,14 @@ def frame(
     paint: Paint,
 ) -> list[str]:
     """Render at most ``height`` lines of ``width`` visible columns. ``now`` is on the run clock."""
-    top = [
+    status_lines = [
         _title(scene, now, width, paint),
         *_timeline(scene, now, width, paint),
         *_nodes(scene, width, paint),
     ]
-    top += _pending_expectations(scene, width, paint)
-    max_lines = max(height - len(top) - 1, 0)
-    last = (
+    status_lines += _pending_expectations(scene, width, paint)
+    max_lines = max(height - len(status_lines) - 1, 0)
+    event_lines = (
         [
             paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line))
             for line in list(recent_lines)[-max_lines:]
@@ -56,7 +56,11 @@ def frame(
         if max_lines
         else []
     )
-    return [*top[:height], *([""] if last and len(top) < height else []), *last]
+    return [
+        *status_lines[:height],
+        *([""] if event_lines and len(status_lines) < height else []),
+        *event_lines,
+    ]
 
 
 def _tone(line: ProgressLine) -> tuple[str, ...]:
@@ -64,10 +68,11 @@ def _tone(line: ProgressLine) -> tuple[str, ...]:
 
 
 def _title(scene: RunState, now: float, width: int, paint: Paint) -> str:
+    """Render the title line: scenario and phase on the left, seed and elapsed time on the right."""
     name = clean(scene.run.get("scenario", {}).get("name", ""))
-    at = scene.timeline(now)
-    clock = f"{now:.0f} s" if at is None else f"{at:+.1f} s"
-    if at is not None and scene.zero is not None and scene.until is not None and scene.until > now:
+    timeline_s = scene.timeline(now)
+    clock = f"{now:.0f} s" if timeline_s is None else f"{timeline_s:+.1f} s"
+    if timeline_s is not None and scene.zero is not None and scene.until is not None and scene.until > now:
         clock += f" of {scene.until - scene.zero:.0f} s"
     right = f"seed {scene.run.get('seed', '–')}  {clock}"
     left = truncate(f"{name}: {scene.phase()}", width - len(right) - 2)
@@ -76,21 +81,25 @@ def _title(scene: RunState, now: float, width: int, paint: Paint) -> str:
 
 def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str]:
     """Render one lane per scheduled fault, marking the current time; none before the steady state."""
-    steps = [s for s in scene.steps.values() if s.get("start") is not None]
+    steps = [event for event in scene.steps.values() if event.get("start") is not None]
     if scene.zero is None or not steps:
         return []
     zero = scene.zero
-    last = max([now, *(s["end"] if s.get("end") is not None else s["start"] + 5 for s in steps)])
-    until = max(last + 1, scene.until or 0.0)
-    wide = min(max(len(str(s["trial"])) for s in steps), 16)
-    columns = width - wide - 4
-    scale = columns / max(until - zero, 1e-9)
-    marker = min(int((now - zero) * scale), columns - 1)
-    shown = sorted(steps, key=lambda s: (s.get("end") is not None and s["end"] < now, s["start"]))[:MAX_LANES]
+    last_end = max(
+        [now, *(event["end"] if event.get("end") is not None else event["start"] + 5 for event in steps)]
+    )
+    until = max(last_end + 1, scene.until or 0.0)
+    label_width = min(max(len(str(event["trial"])) for event in steps), 16)
+    columns = width - label_width - 4
+    columns_per_s = columns / max(until - zero, 1e-9)
+    marker = min(int((now - zero) * columns_per_s), columns - 1)
+    shown = sorted(
+        steps, key=lambda event: (event.get("end") is not None and event["end"] < now, event["start"])
+    )[:MAX_LANES]
     lines = []
-    for step in sorted(shown, key=lambda s: s["start"]):
-        start = int((step["start"] - zero) * scale)
-        end = columns if step.get("end") is None else int((step["end"] - zero) * scale)
+    for step in sorted(shown, key=lambda event: event["start"]):
+        start = int((step["start"] - zero) * columns_per_s)
+        end = columns if step.get("end") is None else int((step["end"] - zero) * columns_per_s)
         cells = ["━" if start <= i < max(end, start + 1) else "·" for i in range(columns)]
         if 0 <= marker < columns:
             cells[marker] = "▼" if start <= marker < end else "│"
@@ -99,7 +108,9 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
             if step["start"] <= now and (step.get("end") is None or now < step["end"])
             else ("dim",)
         )
-        lines.append(f" {truncate(clean(step['trial']), wide):<{wide}}  {paint(''.join(cells), *style)}")
+        lines.append(
+            f" {truncate(clean(step['trial']), label_width):<{label_width}}  {paint(''.join(cells), *style)}"
+        )
     if len(steps) > len(shown):
         lines.append(paint(f" … and {count(len(steps) - len(shown), 'more fault')}", "dim"))
     return lines
@@ -107,36 +118,38 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
 
 def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     """Render node counts by state, the unhealthy nodes, the components and the height range."""
-    status = {n: scene.status(n) for n in scene.names}
+    status = {node: scene.status(node) for node in scene.names}
     groups = [
-        ("paused", [n for n in scene.names if status[n] == "paused"], "yellow"),
-        ("down", [n for n in scene.names if status[n] == "down"], "yellow"),
-        ("skewed", [n for n in scene.names if scene.skewed(n)], "yellow"),
+        ("paused", [node for node in scene.names if status[node] == "paused"], "yellow"),
+        ("down", [node for node in scene.names if status[node] == "down"], "yellow"),
+        ("skewed", [node for node in scene.names if scene.skewed(node)], "yellow"),
         (
             "not responding",
-            [n for n in scene.names if status[n] == "running" and scene.answers.get(n) is False],
+            [node for node in scene.names if status[node] == "running" and scene.answers.get(node) is False],
             "red",
         ),
     ]
     running = len(scene.running())
     parts = [paint(f"{running} running", "green")]
     free_width = width - 22
-    for word, of, tone in groups:
-        if of and free_width > 12:
-            text = truncate(f"{len(of)} {word} ({scene.format_nodes(of, 3)})", free_width)
+    for label, nodes, tone in groups:
+        if nodes and free_width > 12:
+            text = truncate(f"{len(nodes)} {label} ({scene.format_nodes(nodes, 3)})", free_width)
             free_width -= len(text) + 3
             parts.append(paint(text, tone))
     lines = [" nodes       " + "   ".join(parts)]
-    parts_found = scene.components()
-    if parts_found is not None:
-        sizes = " + ".join(str(scene.participants.count(p)) for p in parts_found[:8])
-        sizes += (" + …" if len(parts_found) > 8 else "") + (" participants" * scene.participants.declared)
+    components = scene.components()
+    if components is not None:
+        sizes = " + ".join(str(scene.participants.count(component)) for component in components[:8])
+        sizes += (" + …" if len(components) > 8 else "") + (" participants" * scene.participants.declared)
         lines.append(
-            f" components  {len(parts_found)} ({sizes})"
-            if len(parts_found) > 1
-            else f" components  {len(parts_found)}"
+            f" components  {len(components)} ({sizes})"
+            if len(components) > 1
+            else f" components  {len(components)}"
         )
-    heights = [f["height"] for f in scene.facts.values() if isinstance(f.get("height"), int | float)]
+    heights = [
+        facts["height"] for facts in scene.facts.values() if isinstance(facts.get("height"), int | float)
+    ]
     if heights:
         lines.append(f" height      {min(heights):g} to {max(heights):g}")
     return [line if paint.on else truncate(line, width) for line in lines]
@@ -144,23 +157,27 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
 
 def _pending_expectations(scene: RunState, width: int, paint: Paint) -> list[str]:
     """Render the reasons why open expectations do not hold yet."""
-    open_ = [r for r in scene.standing if not r.get("settled") and r.get("answer") != "held"]
-    settled = [r for r in scene.standing if r.get("settled")]
+    unmet = [entry for entry in scene.standing if not entry.get("settled") and entry.get("answer") != "held"]
+    settled = [entry for entry in scene.standing if entry.get("settled")]
     lines = []
-    for row in open_[:MAX_PENDING]:
-        left = (
+    for row in unmet[:MAX_PENDING]:
+        time_left = (
             ""
             if row.get("closes") is None
             else f" ({format_duration(max(row['closes'] - scene.now, 0))} left)"
         )
         text = f" waiting     {clean(row['name'])}: {clean(row.get('reason', ''))}"
-        lines.append(paint(truncate(text, width - len(left)) + left, "yellow"))
-    if len(open_) > MAX_PENDING:
-        lines.append(paint(f"             … and {len(open_) - MAX_PENDING} more", "dim"))
+        lines.append(paint(truncate(text, width - len(time_left)) + time_left, "yellow"))
+    if len(unmet) > MAX_PENDING:
+        lines.append(paint(f"             … and {len(unmet) - MAX_PENDING} more", "dim"))
     if settled:
-        answers = [str(r["answer"]) for r in settled]
-        words = [f"{answers.count(a)} {a}" for a in ("held", "violated", "unknown") if a in answers]
-        lines.append(f" results     {', '.join(words)} so far")
+        answers = [str(entry["answer"]) for entry in settled]
+        tallies = [
+            f"{answers.count(answer)} {answer}"
+            for answer in ("held", "violated", "unknown")
+            if answer in answers
+        ]
+        lines.append(f" results     {', '.join(tallies)} so far")
     return lines
 
 
@@ -208,6 +225,7 @@ class LiveView:
             self._fed_at = time.monotonic()
 
     def _draw(self) -> Any:
+        """Render the current frame for rich, advancing the run's clock by the time since the last event."""
         from rich.text import Text
 
         size = self._console.size

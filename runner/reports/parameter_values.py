@@ -41,8 +41,11 @@ class Factor:
     @property
     def is_exact(self) -> bool:
         """Whether the numbers can stand for the values. ``1.10`` and ``007`` would lose their spelling."""
-        spellings = ((text, (f"{n:.0f}", repr(n), f"{n:f}".rstrip("0"))) for text, n in self.numbers.items())
-        return bool(self.unit) or all(text in usual for text, usual in spellings)
+        spellings = (
+            (text, (f"{number:.0f}", repr(number), f"{number:f}".rstrip("0")))
+            for text, number in self.numbers.items()
+        )
+        return bool(self.unit) or all(text in usual_spellings for text, usual_spellings in spellings)
 
     @property
     def column(self) -> str:
@@ -58,17 +61,20 @@ class Factor:
 def factor(name: str, texts: Iterable[str]) -> Factor:
     """Build a factor from a parameter's distinct values; an empty string means unset."""
     distinct = dict.fromkeys(texts)
-    read = {text: _number(text) for text in distinct if text}
-    units = {number[1] for number in read.values() if number}
-    if read and all(read.values()) and len(units) == 1:
-        numbers = {text: number[0] for text, number in read.items() if number}
+    parsed = {text: _parse_number(text) for text in distinct if text}
+    units = {number[1] for number in parsed.values() if number}
+    if parsed and all(parsed.values()) and len(units) == 1:
+        numbers = {text: number[0] for text, number in parsed.items() if number}
         # Two spellings of one plain number, such as 1.1 and 1.10, are labels.
         if (unit := units.pop()) or len(set(numbers.values())) == len(numbers):
-            return Factor(name, tuple(sorted(distinct, key=lambda t: numbers.get(t, -1e300))), numbers, unit)
+            return Factor(
+                name, tuple(sorted(distinct, key=lambda value: numbers.get(value, -1e300))), numbers, unit
+            )
     return Factor(name, tuple(sorted(distinct)), {})
 
 
-def _number(text: str) -> tuple[float, str] | None:
+def _parse_number(text: str) -> tuple[float, str] | None:
+    """Parse text such as ``2m`` into (number, unit), in the common unit if known; else return None."""
     match = re.fullmatch(rf"([+-]?{NUMBER}) ?([A-Za-z%][A-Za-z%/]*)?", text)
     if match is None or _COMMIT_HASH.fullmatch(text):
         return None
@@ -78,7 +84,7 @@ def _number(text: str) -> tuple[float, str] | None:
 
 def varied_factors(groups: Iterable[Mapping[str, str]]) -> list[Factor]:
     """Return the parameters whose values differ between the groups."""
-    known = list(groups)
-    names = dict.fromkeys(name for values in known for name in values)
-    factors = [factor(name, (values.get(name, "") for values in known)) for name in names]
-    return [f for f in factors if len(f.texts) > 1]
+    group_values = list(groups)
+    names = dict.fromkeys(name for values in group_values for name in values)
+    factors = [factor(name, (values.get(name, "") for values in group_values)) for name in names]
+    return [parameter for parameter in factors if len(parameter.texts) > 1]

@@ -7,7 +7,10 @@ from runner.reports.formatting import clean, count, format_duration, format_name
 
 
 def format_peer_comparison(graph: str, found: PeerComparison) -> str:
-    """Summarize in one sentence how the nodes' peer lists compare with their observed connections."""
+    """Summarize in one sentence how a graph's peer lists compare with the observed connections.
+
+    ``found`` is the graph's comparison in the verdict.
+    """
     if not found["compared"]:
         return clean(f"graph '{graph}': not compared, because the nodes' traffic was not observed")
     parts = ["no listed peer without traffic"]
@@ -16,7 +19,10 @@ def format_peer_comparison(graph: str, found: PeerComparison) -> str:
         longest = f"{worst['node']} listed {worst['peer']} for {format_duration(worst['duration_s'])}"
         parts = [f"{count(found['without_traffic_count'], 'listed peer')} without traffic ({longest})"]
     if nodes := found["detection"]:
-        noticed, lost = sum(n["noticed"] for n in nodes.values()), sum(n["lost"] for n in nodes.values())
+        noticed, lost = (
+            sum(stats["noticed"] for stats in nodes.values()),
+            sum(stats["lost"] for stats in nodes.values()),
+        )
         slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
         took_s = nodes[slowest]["max_s"]
         slowest_text = (

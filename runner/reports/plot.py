@@ -50,7 +50,7 @@ def plot(summary: Mapping[str, Any], *, quantities: Sequence[str] = (), caption:
     Without ``quantities``, plot the main ones that were measured, and the pass rate if it is informative.
     """
     text = plot_caption(summary, quantities=quantities) if caption else ""
-    return _document(_layout(summary, quantities), text, _name(summary))
+    return _document(_layout(summary, quantities), text, _scenario_names(summary))
 
 
 def plot_rows(summary: Mapping[str, Any]) -> list[str]:
@@ -59,102 +59,132 @@ def plot_rows(summary: Mapping[str, Any]) -> list[str]:
     return [_document(replace(figure, rows=[row]), "", row.measured) for row in figure.rows]
 
 
-def _name(summary: Mapping[str, Any]) -> str:
-    return " ".join(dict.fromkeys(str(g["scenario"]) for g in summary["groups"] if not g["undisturbed"]))
+def _scenario_names(summary: Mapping[str, Any]) -> str:
+    return " ".join(
+        dict.fromkeys(str(group["scenario"]) for group in summary["groups"] if not group["undisturbed"])
+    )
 
 
 def _layout(summary: Mapping[str, Any], quantities: Sequence[str]) -> _Figure:
+    """Lay out the figure: side by side for several scenarios, otherwise over a parameter."""
     groups, metrics = _selection(summary, quantities)
-    if len({g["scenario"] for g in groups}) > 1:
+    if len({group["scenario"] for group in groups}) > 1:
         return _side_by_side(groups, metrics)
     return _over_parameter(groups, metrics, has_pass_rate=not quantities and _has_pass_rate(groups, metrics))
 
 
 def _has_pass_rate(groups: Sequence[Group], metrics: Sequence[Metric]) -> bool:
     """Return whether the default plot shows the pass rate."""
-    is_informative = not metrics or any(g["violated"] for g in groups)
-    return is_informative and len({g["scenario"] for g in groups}) == 1
+    is_informative = not metrics or any(group["violated"] for group in groups)
+    return is_informative and len({group["scenario"] for group in groups}) == 1
 
 
 def _selection(summary: Mapping[str, Any], quantities: Sequence[str]) -> tuple[list[Group], list[Metric]]:
     """Return the groups and metrics to plot. Control runs without faults appear only in tables."""
-    groups = [g for g in summary["groups"] if not g["undisturbed"]]
+    groups = [group for group in summary["groups"] if not group["undisturbed"]]
     return groups, select(groups, quantities)
 
 
 def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure:
     """Lay out a row per quantity, with one category per scenario and expectation, pattern or workload."""
-    shown = [f.name for f in varied_factors(g["values"] for g in groups)]
+    varied_names = [parameter.name for parameter in varied_factors(group["values"] for group in groups)]
     rows = []
-    for name, phase in dict.fromkeys((m.name, m.phase) for m in metrics):
-        matching = [m for m in metrics if (m.name, m.phase) == (name, phase)]
-        measured = [(g, m, one) for g in groups for m, one in estimates(g).items() if m in matching]
-        cells = [_estimate_cell(one, f"{label(g, shown, alone=False)}: {m.of}") for g, m, one in measured]
+    for name, phase in dict.fromkeys((metric.name, metric.phase) for metric in metrics):
+        matching = [metric for metric in metrics if (metric.name, metric.phase) == (name, phase)]
+        measured = [
+            (group, metric, estimate)
+            for group in groups
+            for metric, estimate in estimates(group).items()
+            if metric in matching
+        ]
+        cells = [
+            _estimate_cell(estimate, f"{label(group, varied_names, alone=False)}: {metric.of}")
+            for group, metric, estimate in measured
+        ]
         title = Metric(name, "", phase).title(())
-        rows.append(_row(title, matching[0], [one for _, _, one in measured], [Panel("", [(0, cells)])]))
+        rows.append(
+            _row(title, matching[0], [estimate for _, _, estimate in measured], [Panel("", [(0, cells)])])
+        )
     names = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
     return _Figure(Factor("", tuple(names), {}), rows, [])
 
 
 def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
-    factors = varied_factors(g["values"] for g in groups)
+    """Lay out a row per metric over the parameter with the most values, preferably a numeric one.
+
+    One other parameter selects the series, and each combination of the remaining ones gets a panel.
+    """
+    factors = varied_factors(group["values"] for group in groups)
     name = groups[0]["scenario"] if groups else ""
-    x_factor = max(factors, key=lambda f: (f.is_number, len(f.texts)), default=factor("", [name]))
-    others = [f for f in factors if f is not x_factor]
-    series = next((f for f in others if len(f.texts) <= MAX_SERIES), None)
-    apart = [f for f in others if f is not series]
+    x_factor = max(
+        factors, key=lambda parameter: (parameter.is_number, len(parameter.texts)), default=factor("", [name])
+    )
+    others = [parameter for parameter in factors if parameter is not x_factor]
+    series = next((parameter for parameter in others if len(parameter.texts) <= MAX_SERIES), None)
+    panel_factors = [parameter for parameter in others if parameter is not series]
     rows = []
     for metric in [*metrics, *([None] if has_pass_rate else [])]:
         panels = []
-        for chosen in itertools.product(*(f.texts for f in apart)):
-            here = [
-                g for g in groups
-                if all(g["values"].get(f.name, "") == t for f, t in zip(apart, chosen, strict=True))
-            ]  # fmt: skip
-            title = ", ".join(f"{f.name} = {t or '–'}" for f, t in zip(apart, chosen, strict=True))
-            if here:
-                panels.append(_panel(here, metric, title, x_factor, series))
+        for panel_values in itertools.product(*(parameter.texts for parameter in panel_factors)):
+            panel_groups = [
+                group
+                for group in groups
+                if all(
+                    group["values"].get(parameter.name, "") == text
+                    for parameter, text in zip(panel_factors, panel_values, strict=True)
+                )
+            ]
+            title = ", ".join(
+                f"{parameter.name} = {text or '–'}"
+                for parameter, text in zip(panel_factors, panel_values, strict=True)
+            )
+            if panel_groups:
+                panels.append(_panel(panel_groups, metric, title, x_factor, series))
         if metric is None:
             rows.append(Row("trials that held (%)", panels, top=100.0))
         else:
-            measured = [one for g in groups if (one := estimates(g).get(metric))]
+            measured = [estimate for group in groups if (estimate := estimates(group).get(metric))]
             rows.append(_row(metric.title(metrics), metric, measured, panels))
-    names = [f"{series.name} = {t or '–'}" for t in series.texts] if series else []
+    names = [f"{series.name} = {text or '–'}" for text in series.texts] if series else []
     return _Figure(x_factor, rows, names)
 
 
 def _panel(
     groups: Sequence[Group], metric: Metric | None, title: str, x_factor: Factor, series: Factor | None
 ) -> Panel:
+    """Build a panel with one series per value of the factor ``series``; no metric means the pass rate."""
     all_series = []
     for style, value in enumerate(series.texts if series else [""]):
-        series_groups = [g for g in groups if series is None or g["values"].get(series.name, "") == value]
-        series_groups.sort(key=lambda g: x_factor.index_of(_at(g, x_factor)))
-        cells = [c for g in series_groups if (c := _cell(g, metric, _at(g, x_factor)))]
+        series_groups = [
+            group for group in groups if series is None or group["values"].get(series.name, "") == value
+        ]
+        series_groups.sort(key=lambda group: x_factor.index_of(_x_value(group, x_factor)))
+        cells = [cell for group in series_groups if (cell := _cell(group, metric, _x_value(group, x_factor)))]
         all_series.append((style, cells))
     return Panel(title, all_series)
 
 
 def _row(title: str, metric: Metric, measured: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
     """Build a row. Its censored trials are labelled with their limit if they all share one."""
-    limits = {one["limit"] for one in measured if one["censored"]}
+    limits = {estimate["limit"] for estimate in measured if estimate["censored"]}
     top = 100.0 if metric.quantity.unit == "%" else None
     return Row(title, panels, limits.pop() if len(limits) == 1 else None, top)
 
 
-def _at(group: Group, x_factor: Factor) -> str:
+def _x_value(group: Group, x_factor: Factor) -> str:
+    """Return a group's value of the x-axis parameter, or the only category if no parameter varies."""
     return str(group["values"].get(x_factor.name, "") if x_factor.name else x_factor.texts[0])
 
 
-def _cell(group: Group, metric: Metric | None, at: str) -> Cell | None:
+def _cell(group: Group, metric: Metric | None, x_value: str) -> Cell | None:
     """Return a group's estimate of a metric or, without one, its pass rate."""
     if metric is not None:
-        recovery = estimates(group).get(metric)
-        return _estimate_cell(recovery, at) if recovery else None
+        estimate = estimates(group).get(metric)
+        return _estimate_cell(estimate, x_value) if estimate else None
     conclusive, holds = group["held"] + group["violated"], group["holds"]
     if not conclusive:
         return None
-    return Cell(at, 100 * group["held"] / conclusive, 100 * holds["low"], 100 * holds["high"])
+    return Cell(x_value, 100 * group["held"] / conclusive, 100 * holds["low"], 100 * holds["high"])
 
 
 def _estimate_cell(estimate: Estimate, at: str) -> Cell:
@@ -168,45 +198,62 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     groups, metrics = _selection(summary, quantities)
     if not groups:
         return "There are no trials to show."
-    measured = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
+    measured = [
+        (metric, estimate)
+        for group in groups
+        for metric, estimate in estimates(group).items()
+        if metric in metrics
+    ]
     lines = [
         "Rings: trials; filled marks: medians" if measured else "Filled marks: percentage of trials that held"
     ]
-    if several := [one["confidence"] for _, one in measured if one["trials"] > 1]:
-        lines[0] += f" with confidence intervals (at least {percent(min(several))})"
+    if confidences := [estimate["confidence"] for _, estimate in measured if estimate["trials"] > 1]:
+        lines[0] += f" with confidence intervals (at least {percent(min(confidences))})"
     if not quantities and _has_pass_rate(groups, metrics):
         lines.append("The pass rate has 95% Wilson intervals")
-    if censored := dict.fromkeys(m.quantity.censored for m, one in measured if one["censored"]):
+    if censored := dict.fromkeys(
+        metric.quantity.censored for metric, estimate in measured if estimate["censored"]
+    ):
         lines.append(f"Open triangles: {', or '.join(censored)}")
-    trials = sorted({g["held"] + g["violated"] for g in groups} | {one["trials"] for _, one in measured})
-    many = f"{trials[0]}" if len(trials) == 1 else f"{trials[0]} to {trials[-1]}"
-    lines.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
-    if inconclusive := sum(g["inconclusive"] for g in groups):
+    trial_counts = sorted(
+        {group["held"] + group["violated"] for group in groups}
+        | {estimate["trials"] for _, estimate in measured}
+    )
+    trial_range = (
+        f"{trial_counts[0]}" if len(trial_counts) == 1 else f"{trial_counts[0]} to {trial_counts[-1]}"
+    )
+    lines.append(
+        f"{trial_range} trials for each value" if trial_counts != [1] else "One trial for each value"
+    )
+    if inconclusive := sum(group["inconclusive"] for group in groups):
         lines.append(f"Inconclusive trials: {inconclusive}")
-    sampled = max(g["sampled_s"] for g in groups)
-    if sampled and any(m.name == "recovery" for m in metrics):
-        lines.append(f"Sampling interval: {format_duration(sampled)}")
+    sampled_s = max(group["sampled_s"] for group in groups)
+    if sampled_s and any(metric.name == "recovery" for metric in metrics):
+        lines.append(f"Sampling interval: {format_duration(sampled_s)}")
         lines += recovery_notes(groups)
     return ". ".join([*lines, *precision_notes(groups, metrics)]) + "."
 
 
 def _document(figure: _Figure, caption: str, name: str) -> str:
-    wide = max(WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0)
-    lines = _lines(figure.rows, is_narrow=wide == WIDTH)
-    width = wide * max(map(len, lines), default=1)
-    turn, foot = _x_label_layout(figure.over, wide)
-    on = Drawing()
-    y = _legend(on, figure.series, width)
+    """Draw a figure's legend, panels and caption, and return the SVG document."""
+    panel_width = max(
+        WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0
+    )
+    lines = _panel_lines(figure.rows, is_narrow=panel_width == WIDTH)
+    width = panel_width * max(map(len, lines), default=1)
+    rotate_labels, label_height = _x_label_layout(figure.over, panel_width)
+    drawing = Drawing()
+    y = _legend(drawing, figure.series, width)
     for line in lines:
         for column, (row, panel) in enumerate(line):
-            left, right = wide * column, wide * (column + 1) - RIGHT
+            left, right = panel_width * column, panel_width * (column + 1) - RIGHT
             axis: XAxis = x_axis(figure.over, left + LEFT, right)
-            draw(row, panel, on, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=turn)
-        y += HEIGHT + foot
+            draw(row, panel, drawing, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=rotate_labels)
+        y += HEIGHT + label_height
     for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):
         y += 12
-        on.text(4, y, text, "start", "#595959")
-    body = "\n".join(on.parts)
+        drawing.text(4, y, text, "start", "#595959")
+    body = "\n".join(drawing.parts)
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {y + 8:.0f}" width="{width:.0f}" '
         f'height="{y + 8:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'
@@ -215,30 +262,36 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
     )
 
 
-def _x_label_layout(x_factor: Factor, wide: float) -> tuple[bool, float]:
+def _x_label_layout(x_factor: Factor, panel_width: float) -> tuple[bool, float]:
     """Return whether the x-axis labels need rotating, and the height that they take."""
     longest = max(map(len, x_factor.texts), default=0)
-    if x_factor.is_number or longest * CHAR_WIDTH < (wide - LEFT - RIGHT) / max(len(x_factor.texts), 1):
+    if x_factor.is_number or longest * CHAR_WIDTH < (panel_width - LEFT - RIGHT) / max(
+        len(x_factor.texts), 1
+    ):
         return False, 40.0
     return True, 16 + min(longest, 34) * CHAR_WIDTH * math.sin(math.radians(60))
 
 
-def _legend(on: Drawing, names: Sequence[str], width: float) -> float:
+def _legend(drawing: Drawing, names: Sequence[str], width: float) -> float:
     """Draw the legend; return the y coordinate at which the panels start."""
     x, y = LEFT, 12.0 if names else 0.0
     for style, name in enumerate(names):
-        wide = 20 + len(name) * CHAR_WIDTH
-        if x + wide > width and x > LEFT:
+        entry_width = 20 + len(name) * CHAR_WIDTH
+        if x + entry_width > width and x > LEFT:
             x, y = LEFT, y + 14
-        on.mark(x + 4, y - 3.5, style)
-        on.text(x + 12, y, name, "start")
-        x += wide
+        drawing.mark(x + 4, y - 3.5, style)
+        drawing.text(x + 12, y, name, "start")
+        x += entry_width
     return y + 4 if names else 0.0
 
 
-def _lines(rows: Sequence[Row], *, is_narrow: bool) -> list[Sequence[tuple[Row, Panel]]]:
+def _panel_lines(rows: Sequence[Row], *, is_narrow: bool) -> list[Sequence[tuple[Row, Panel]]]:
     """Arrange the panels in lines. Rows of one narrow panel are paired, which fills the width of a page."""
-    runs, columns = [[(row, panel) for panel in row.panels] for row in rows], COLUMNS
-    if is_narrow and all(len(run) == 1 for run in runs):
-        runs, columns = [[one for run in runs for one in run]], 2
-    return [run[start : start + columns] for run in runs for start in range(0, len(run), columns)]
+    sequences, columns = [[(row, panel) for panel in row.panels] for row in rows], COLUMNS
+    if is_narrow and all(len(sequence) == 1 for sequence in sequences):
+        sequences, columns = [[entry for sequence in sequences for entry in sequence]], 2
+    return [
+        sequence[start : start + columns]
+        for sequence in sequences
+        for start in range(0, len(sequence), columns)
+    ]

@@ -28,8 +28,8 @@ class Scale:
         """Return the coordinate of a value."""
         low, high, value = (map(math.log, (self.low, self.high, value)) if self.is_log else
                             (self.low, self.high, value))  # fmt: skip
-        share = (value - low) / (high - low) if high > low else 0.5
-        return self.start + share * (self.end - self.start)
+        fraction = (value - low) / (high - low) if high > low else 0.5
+        return self.start + fraction * (self.end - self.start)
 
     def ticks(self) -> list[float]:
         """Return about five round tick values."""
@@ -38,13 +38,16 @@ class Scale:
             steps = (1, 2, 5) if len(powers) < 4 else (1,)
             candidates = [step * 10.0**power for power in powers for step in steps]
         else:
-            rough = (self.high - self.low) / 6
-            unit = 10.0 ** math.floor(math.log10(rough))
-            step = next(unit * n for n in (1, 2, 5, 10) if unit * n >= rough * 0.999)
+            rough_step = (self.high - self.low) / 6
+            unit = 10.0 ** math.floor(math.log10(rough_step))
+            step = next(
+                unit * multiple for multiple in (1, 2, 5, 10) if unit * multiple >= rough_step * 0.999
+            )
             candidates = [
-                step * n for n in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
+                step * multiple
+                for multiple in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
             ]
-        return [t for t in candidates if self.low * 0.999 <= t <= self.high * 1.001]
+        return [tick for tick in candidates if self.low * 0.999 <= tick <= self.high * 1.001]
 
 
 def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
@@ -68,23 +71,30 @@ class XAxis:
     def gap(self) -> float:
         """The smallest distance between two coordinates."""
         ordered = sorted(self.places.values())
-        return min((b - a for a, b in pairwise(ordered)), default=math.inf)
+        return min((right - left for left, right in pairwise(ordered)), default=math.inf)
 
 
 def x_axis(of: Factor, left: float, right: float) -> XAxis:
-    """Return the x axis: to scale for numbers, evenly spaced for categories."""
+    """Return the x axis for the parameter ``of``: to scale for numbers, evenly spaced for categories."""
     margin = (right - left) / (2 * len(of.texts))
     if not of.is_number or "" in of.texts:
-        positions = {t: left + margin * (2 * i + 1) for i, t in enumerate(of.texts)}
-        return XAxis(positions, {t: t or "–" for t in of.texts}, of.name)
+        positions = {text: left + margin * (2 * i + 1) for i, text in enumerate(of.texts)}
+        return XAxis(positions, {text: text or "–" for text in of.texts}, of.name)
     numbers, unit = of.numbers, of.unit
     low, high = min(numbers.values()), max(numbers.values())
     margin = min(margin, (right - left) * 0.12)
     scale = Scale(low, high, left + margin, right - margin, low > 0 and high / low >= LOG_RATIO_X)
-    size = 1.0
+    unit_size = 1.0
     if unit == "s":
-        unit, size = next(((u, s) for u, s in _LENGTHS if low >= s), (unit, size))
-    words = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
-    name = f"{of.name} ({words})" if words else of.name
-    positions = {t: scale.at(n) for t, n in numbers.items()}
-    return XAxis(positions, {t: f"{n / size:.4g}" if unit else t for t, n in numbers.items()}, name, True)
+        unit, unit_size = next(
+            ((larger_unit, unit_s) for larger_unit, unit_s in _LENGTHS if low >= unit_s), (unit, unit_size)
+        )
+    qualifiers = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
+    name = f"{of.name} ({qualifiers})" if qualifiers else of.name
+    positions = {text: scale.at(number) for text, number in numbers.items()}
+    return XAxis(
+        positions,
+        {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()},
+        name,
+        True,
+    )

@@ -76,12 +76,17 @@ class Row:
     def has_censored(self) -> bool:
         """Whether any trial in this row is censored."""
         cells = [cell for panel in self.panels for cell in panel.cells]
-        return any(v is None for c in cells for v in (c.middle, c.high, *c.each))
+        return any(value is None for point in cells for value in (point.middle, point.high, *point.each))
 
     def uncensored(self) -> list[float]:
         """Return the plotted values, except the censored ones."""
         cells = [cell for panel in self.panels for cell in panel.cells]
-        return [v for c in cells for v in (c.middle, c.low, c.high, *c.each) if v is not None]
+        return [
+            value
+            for point in cells
+            for value in (point.middle, point.low, point.high, *point.each)
+            if value is not None
+        ]
 
     def censored_label(self) -> str:
         """Return the label of the plot strip for censored trials."""
@@ -104,10 +109,10 @@ class Drawing:
     def text(
         self, x: float, y: float, words: str, anchor: str = "middle", colour: str = INK, turn: int = 0
     ) -> None:
-        """Draw text at a point, rotated by ``turn`` degrees."""
-        turned = f' transform="rotate({turn} {x:.1f} {y:.1f})"' if turn else ""
+        """Draw the text ``words`` at a point, rotated by ``turn`` degrees."""
+        rotation = f' transform="rotate({turn} {x:.1f} {y:.1f})"' if turn else ""
         self.parts.append(
-            f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" fill="{colour}"{turned}>'
+            f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" fill="{colour}"{rotation}>'
             f"{escape_svg(words)}</text>"
         )
 
@@ -120,9 +125,12 @@ def draw(
     row: Row, panel: Panel, on: Drawing, axis: XAxis, *, x: float, y: float, right: float, bottom: float,
     turn: bool,
 ) -> None:  # fmt: skip
-    """Draw a panel with its upper left corner at (``x``, ``y``) and its x axis at ``bottom``."""
-    left, roof = x + LEFT, y + TOP if panel.title else y + 6
-    top = roof + (STRIP if row.has_censored else 0)
+    """Draw a panel into the drawing ``on``, with its upper left corner at (``x``, ``y``).
+
+    The x axis is at ``bottom``. ``turn`` rotates its labels.
+    """
+    left, frame_top = x + LEFT, y + TOP if panel.title else y + 6
+    top = frame_top + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
     for tick in scale.ticks() if row.uncensored() else ():
@@ -132,77 +140,87 @@ def draw(
         on.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
         on.text(left - 5, top - STRIP / 2 + 3.5, row.censored_label(), "end")
     on.line(left, bottom, right, bottom)
-    on.line(left, roof, left, bottom)
-    _draw_y_title(on, row.measured, x, roof, bottom)
+    on.line(left, frame_top, left, bottom)
+    _draw_y_title(on, row.measured, x, frame_top, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
-    apart = min(16.0, axis.gap / (len(panel.series) + 0.5))
+    series_spacing = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for position, (style, cells) in enumerate(panel.series):
-        moved = apart * (position - (len(panel.series) - 1) / 2)
-        _series(on, axis, scale, style, cells, moved, top - STRIP / 2)
+        x_offset = series_spacing * (position - (len(panel.series) - 1) / 2)
+        _draw_series(on, axis, scale, style, cells, x_offset, top - STRIP / 2)
 
 
-def _draw_y_title(on: Drawing, title: str, x: float, top: float, bottom: float) -> None:
+def _draw_y_title(drawing: Drawing, title: str, x: float, top: float, bottom: float) -> None:
     """Draw the y-axis title on up to two lines. A longer one loses its middle, so that the unit remains."""
     width = int((bottom - top) / CHAR_WIDTH)
     lines = textwrap.wrap(title, width)
     if len(lines) > 2:
         lines = [truncate(title, width), title[-width:]]
     for number, line in enumerate(lines):
-        on.text(x + 10 + 11 * number, (top + bottom) / 2, line, turn=-90)
+        drawing.text(x + 10 + 11 * number, (top + bottom) / 2, line, turn=-90)
 
 
-def _draw_x_axis(on: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
+def _draw_x_axis(drawing: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
     """Draw the x-axis ticks and title, skipping labels that would overlap."""
-    free = -math.inf
+    next_free_x = -math.inf
     for text, position in sorted(axis.places.items(), key=lambda pair: pair[1]):
-        on.line(position, bottom, position, bottom + 4)
+        drawing.line(position, bottom, position, bottom + 4)
         if turn:
-            on.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
+            drawing.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
             continue
-        half = len(axis.labels[text]) * CHAR_WIDTH / 2
-        if position - half > free:
-            on.text(position, bottom + 14, axis.labels[text])
-            free = position + half + 3
+        half_width = len(axis.labels[text]) * CHAR_WIDTH / 2
+        if position - half_width > next_free_x:
+            drawing.text(position, bottom + 14, axis.labels[text])
+            next_free_x = position + half_width + 3
     if not turn:
-        on.text(middle, bottom + 28, axis.name)
+        drawing.text(middle, bottom + 28, axis.name)
 
 
-def _series(
-    on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], moved: float, over: float
+def _draw_series(
+    drawing: Drawing,
+    axis: XAxis,
+    scale: Scale,
+    style: int,
+    cells: Sequence[Cell],
+    x_offset: float,
+    censored_y: float,
 ) -> None:
-    """Draw one series; ``over`` is the y coordinate for censored values."""
+    """Draw one series, shifted by ``x_offset``. Censored values are drawn at ``censored_y``."""
 
     def height(value: float | None) -> float:
-        return over if value is None else scale.at(value)
+        return censored_y if value is None else scale.at(value)
 
     colour = COLOURS[style]
     if axis.is_number:
-        _join(on, axis, scale, style, cells, moved)
+        _connect_medians(drawing, axis, scale, style, cells, x_offset)
     for cell in cells:
-        x = axis.places[cell.at] + moved
-        _trials(on, cell, x, scale, colour, over)
+        x = axis.places[cell.at] + x_offset
+        _draw_trials(drawing, cell, x, scale, colour, censored_y)
         if cell.has_interval:
-            on.line(x, height(cell.low), x, height(cell.high), colour, 'stroke-width="1.3"')
+            drawing.line(x, height(cell.low), x, height(cell.high), colour, 'stroke-width="1.3"')
             for end in (cell.low, cell.high):
                 if end is not None:
-                    on.line(x - 3, scale.at(end), x + 3, scale.at(end), colour, 'stroke-width="1.3"')
+                    drawing.line(x - 3, scale.at(end), x + 3, scale.at(end), colour, 'stroke-width="1.3"')
         if cell.middle is not None or len(cell.each) != 1:
-            on.mark(x, height(cell.middle), style)
+            drawing.mark(x, height(cell.middle), style)
 
 
-def _join(on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], moved: float) -> None:
+def _connect_medians(
+    drawing: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], x_offset: float
+) -> None:
     """Connect adjacent medians, except censored ones."""
     dash = f'stroke-dasharray="{_DASHES[style]}"' if _DASHES[style] else ""
-    for one, next_ in pairwise(cells):
-        if one.middle is not None and next_.middle is not None:
-            on.line(
-                axis.places[one.at] + moved, scale.at(one.middle),
-                axis.places[next_.at] + moved, scale.at(next_.middle),
+    for cell, next_cell in pairwise(cells):
+        if cell.middle is not None and next_cell.middle is not None:
+            drawing.line(
+                axis.places[cell.at] + x_offset, scale.at(cell.middle),
+                axis.places[next_cell.at] + x_offset, scale.at(next_cell.middle),
                 COLOURS[style], f'opacity=".6" {dash}',
             )  # fmt: skip
 
 
-def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: float) -> None:
+def _draw_trials(
+    drawing: Drawing, cell: Cell, x: float, scale: Scale, colour: str, censored_y: float
+) -> None:
     """Draw a ring for each observed value, and one open triangle with a count for the others.
 
     A single observed value is skipped, because it equals the median.
@@ -217,8 +235,10 @@ def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: 
         if value is not None
     ]
     if censored := len(cell.each) - len(shapes):
-        shapes.append(f'<path d="M{x:.1f} {over - 3:.1f}l3 5.4h-6z"')
+        shapes.append(f'<path d="M{x:.1f} {censored_y - 3:.1f}l3 5.4h-6z"')
     if censored > 1:
-        on.text(x + 4, over + 3, f"×{censored}", "start", colour)
+        drawing.text(x + 4, censored_y + 3, f"×{censored}", "start", colour)
     for shape in shapes:
-        on.parts.append(f'{shape} fill="#ffffff" fill-opacity=".6" stroke="{colour}" stroke-width=".8"/>')
+        drawing.parts.append(
+            f'{shape} fill="#ffffff" fill-opacity=".6" stroke="{colour}" stroke-width=".8"/>'
+        )

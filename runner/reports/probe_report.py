@@ -19,7 +19,7 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
     exchanges_by_result: dict[str, list[list[Exchange]]] = {}
     for (role, node), section in sections.items():
-        results = [(one.error, list(one.facts), one.missing) for one in section]
+        results = [(item.error, list(item.facts), item.missing) for item in section]
         exchanges_by_result.setdefault(repr((role, node if full else results)), []).append(section)
     lines = []
     for first, *others in exchanges_by_result.values():
@@ -29,12 +29,15 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
             lines.append(f"  likewise: {format_names(section[0].node for section in others)}")
         lines.append("")
     failed = sum(not exchange.ok for exchange in exchanges)
-    total = f"{count(len(exchanges), 'request')} to {count(len({e.node for e in exchanges}), 'node')}"
-    last = paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
-    return "\n".join([*lines, last])
+    total = f"{count(len(exchanges), 'request')} to {count(len({item.node for item in exchanges}), 'node')}"
+    result_line = (
+        paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
+    )
+    return "\n".join([*lines, result_line])
 
 
 def _lines(exchange: Exchange, paint: Paint, *, full: bool) -> Iterator[str]:
+    """Yield the lines of one exchange: request, response, facts, missing facts, outcome and error."""
     yield f"  > {clean(exchange.request)}"
     if exchange.response is not None:
         body = clean(re.sub(r"\s+", " ", f"{exchange.status or ''} {exchange.response}")).strip()

@@ -68,15 +68,19 @@ class ProgressReporter:
     _passed: dict[tuple[str, str], bool] = field(default_factory=dict)
     """Monitored pair → whether a heartbeat has ever passed. Otherwise its silence is no evidence."""
     _proofs: list[_PendingEvidence] = field(default_factory=list)
+    """The starts and heals of faults that still await observations."""
     _seen: dict[tuple[str, Any, bool], float] = field(default_factory=dict)
+    """(Claim, pair or node, whether the fault began) → when that was last observed."""
     _silent: set[str] = field(default_factory=set)
     _awaited: str = ""
     """What the engine last announced that the steady state needs."""
     _reported: dict[str, str] = field(default_factory=dict)
     _swept: Mapping[str, Any] | None = None
+    """The commanded state whose reachability scan was last reported."""
     _matches: Counter[tuple[Any, Any]] = field(default_factory=Counter)
     _quiet_until: float = 0.0
     _before: Cuts = Cuts()
+    """The commanded partition before the current event."""
 
     def feed(self, event: Event) -> list[ProgressLine]:
         """Process one event and return its progress lines."""
@@ -96,6 +100,7 @@ class ProgressReporter:
     # --- before the steady state ------------------------------------------------------------------
 
     def _on_run(self, event: Event) -> list[ProgressLine]:
+        """Announce the scenario, the size of its network and the seed, once."""
         if "run" in self._reported:  # written again once the nodes have addresses
             return []
         self._reported["run"] = "told"
@@ -103,24 +108,25 @@ class ProgressReporter:
         return [self._line(f"{name}: {self.scene.census()}, seed {event.get('seed')}")]
 
     def _on_started(self, event: Event) -> list[ProgressLine]:
-        node, why = str(event["node"]), event.get("why", "first")
-        if self._churns(node) and why in ("first", "heal"):
+        """Report a node's start: as start-up progress, a join under churn, a restart or an upgrade."""
+        node, reason = str(event["node"]), event.get("why", "first")
+        if self._churns(node) and reason in ("first", "heal"):
             return [self._line(f"{node} joined", "warn")]
-        if why == "first":
-            have, all_ = len(self.scene.started), len(self.scene.names)
-            if have == all_:
+        if reason == "first":
+            started, total = len(self.scene.started), len(self.scene.names)
+            if started == total:
                 self._quiet_until = self.scene.now + SETUP_EVERY_S
                 waiting = "; waiting for the steady state" if self.scene.zero is None else ""
-                return [self._line(f"all {count(all_, 'node')} started{waiting}")]
-            return self._throttled_line(f"{have} of {all_} nodes started")
-        version = f"as {event.get('version')}" if why == "upgrade" else f"again ({why})"
-        lines = [] if why == "heal" else [self._line(f"{node} was started {version}")]
+                return [self._line(f"all {count(total, 'node')} started{waiting}")]
+            return self._throttled_line(f"{started} of {total} nodes started")
+        version = f"as {event.get('version')}" if reason == "upgrade" else f"again ({reason})"
+        lines = [] if reason == "heal" else [self._line(f"{node} was started {version}")]
         return lines + self._record_evidence("down", node, began=False)
 
     def _churns(self, node: str) -> bool:
         """Return whether a churn step targets the node."""
         steps = self.scene.steps.values() if self.scene.zero is not None else ()
-        return any(s.get("kind") == "churn" and node in s.get("targets", ()) for s in steps)
+        return any(step.get("kind") == "churn" and node in step.get("targets", ()) for step in steps)
 
     def _on_progress(self, event: Event) -> list[ProgressLine]:
         if event.get("awaited"):
@@ -128,6 +134,7 @@ class ProgressReporter:
         return [self._line(str(event.get("text", "")))]
 
     def _on_link(self, event: Event) -> list[ProgressLine]:
+        """Report that a host's agent has become unreachable or reachable again, or that the host is lost."""
         host = event["host"]
         if event.get("back") is not None:
             return [self._line(f"the agent on {host} is reachable again")]
@@ -139,11 +146,15 @@ class ProgressReporter:
         return [self._line(str(event.get("text", "")), "bad")]
 
     def _throttled_line(self, text: str) -> list[ProgressLine]:
+        """Return a line unless one was due within the last ``SETUP_EVERY_S``.
+
+        The first call only starts that wait.
+        """
         if self.scene.now < self._quiet_until:
             return []
-        first = self._quiet_until == 0.0
+        is_first_call = self._quiet_until == 0.0
         self._quiet_until = self.scene.now + SETUP_EVERY_S
-        return [] if first else [self._line(text)]
+        return [] if is_first_call else [self._line(text)]
 
     def _on_steady(self, event: Event) -> list[ProgressLine]:
         interval = (event.get("learnt") or {}).get("interval_s")
@@ -153,49 +164,65 @@ class ProgressReporter:
     # --- faults -----------------------------------------------------------------------------------
 
     def _on_model(self, event: Event) -> list[ProgressLine]:
+        """Report the steps that start or end with a state change, and await evidence for each."""
         due = float(event.get("asked", event["t"]))
-        starts = [s for s in self.scene.steps.values() if _near(s.get("start"), due)]
-        ends = [s for s in self.scene.steps.values() if _near(s.get("end"), due) and s not in starts]
-        ends = [s for s in ends if s.get("kind") not in ("activity", "request")]  # these report their own end
+        starts = [
+            candidate for candidate in self.scene.steps.values() if _is_near(candidate.get("start"), due)
+        ]
+        ends = [
+            candidate
+            for candidate in self.scene.steps.values()
+            if _is_near(candidate.get("end"), due) and candidate not in starts
+        ]
+        ends = [
+            candidate for candidate in ends if candidate.get("kind") not in ("activity", "request")
+        ]  # these report their own end
         at = float(event.get("at") or due)
         lines = [
-            self._line(f"{s['trial']}: {_describe_step(s, self.scene)}{_ports(s, event)}", "warn", at)
-            for s in starts
+            self._line(
+                f"{candidate['trial']}: {_describe_step(candidate, self.scene)}"
+                f"{_describe_blocked_ports(candidate, event)}",
+                "warn",
+                at,
+            )
+            for candidate in starts
         ]
-        lines += [self._line(f"{s['trial']} ends", "", at) for s in ends]
+        lines += [self._line(f"{candidate['trial']} ends", "", at) for candidate in ends]
         for step in starts:
-            lines += self._expect(step, began=True, at=at)
+            lines += self._await_evidence(step, began=True, at=at)
         for step in ends:
-            self._proofs = [p for p in self._proofs if p.occurrence != step["trial"]]
-            lines += self._expect(step, began=False, at=at)
-        return lines + [self._line(f"problem: {p}", "bad", at) for p in _as_strings(event.get("problems"))]
+            self._proofs = [pending for pending in self._proofs if pending.occurrence != step["trial"]]
+            lines += self._await_evidence(step, began=False, at=at)
+        return lines + [
+            self._line(f"problem: {problem}", "bad", at) for problem in _as_strings(event.get("problems"))
+        ]
 
-    def _expect(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
+    def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
         """Register the observations needed to confirm that the step is active, or healed."""
         lines: list[ProgressLine] = []
         # Under churn, each join and leave is reported separately.
         for claim in step.get("claims", ()) if step.get("kind") != "churn" else ():
             if claim == "cut":
                 old, new = (self._before, self.scene.cuts) if began else (self.scene.cuts, self._before)
-                waits: set[Any] = {
-                    p
-                    for p, passed in self._passed.items()
-                    if passed and new.severs(*p) and not old.severs(*p)
+                subjects: set[Any] = {
+                    pair
+                    for pair, passed in self._passed.items()
+                    if passed and new.severs(*pair) and not old.severs(*pair)
                 }
             elif claim in ("down", "paused", "clock"):
-                waits = set(step.get("targets", ()))
+                subjects = set(step.get("targets", ()))
                 if not began:
-                    waits = {n for n in waits if not self._still_faulted(claim, n)}
+                    subjects = {node for node in subjects if not self._still_faulted(claim, node)}
             else:
                 continue
-            if waits:
-                proof = _PendingEvidence(str(step["trial"]), claim, len(waits), waits, began, at)
-                self._proofs.append(proof)
+            if subjects:
+                pending = _PendingEvidence(str(step["trial"]), claim, len(subjects), subjects, began, at)
+                self._proofs.append(pending)
                 # Observations made while a change is being applied precede it in the journal.
-                for subject in sorted(waits):
-                    seen = self._seen.get((claim, subject, began), float("-inf"))
-                    if seen >= at - NEAR_S:
-                        lines += self._record_evidence(claim, subject, began=began, at=seen)
+                for subject in sorted(subjects):
+                    observed_at = self._seen.get((claim, subject, began), float("-inf"))
+                    if observed_at >= at - NEAR_S:
+                        lines += self._record_evidence(claim, subject, began=began, at=observed_at)
         return lines
 
     def _still_faulted(self, claim: str, node: str) -> bool:
@@ -208,57 +235,67 @@ class ProgressReporter:
         """Record an observation; return a line for each fault whose evidence it completes."""
         lines = []
         self._seen[claim, subject, began] = self.scene.now if at is None else at
-        for proof in list(self._proofs):
-            if proof.claim != claim or proof.began is not began or subject not in proof.waits:
+        for pending in list(self._proofs):
+            if pending.claim != claim or pending.began is not began or subject not in pending.waits:
                 continue
-            proof.waits.discard(subject)
-            proof.since = max(proof.since, at or self.scene.now)
-            if not proof.waits:
-                self._proofs.remove(proof)
-                lines.append(self._verified_line(proof))
+            pending.waits.discard(subject)
+            pending.since = max(pending.since, at or self.scene.now)
+            if not pending.waits:
+                self._proofs.remove(pending)
+                lines.append(self._verified_line(pending))
         return lines
 
-    def _verified_line(self, proof: _PendingEvidence) -> ProgressLine:
-        n = proof.of
-        if proof.began:
-            seen = {
-                "cut": f"{n} of {n} monitored pairs cut",
-                "down": f"{count(n, 'node')} down",
-                "paused": f"{count(n, 'node')} paused",
-                "clock": f"clock skew measured on {count(n, 'node')}",
-            }[proof.claim]
-            return self._line(f"{proof.occurrence} active (verified: {seen})", "", proof.since)
-        seen = {
-            "cut": f"{n} of {n} monitored pairs reachable",
-            "down": f"{count(n, 'node')} restarted",
-            "paused": f"{count(n, 'node')} resumed",
-            "clock": f"clock restored on {count(n, 'node')}",
-        }[proof.claim]
-        return self._line(f"{proof.occurrence} healed (verified: {seen})", "", proof.since)
+    def _verified_line(self, evidence: _PendingEvidence) -> ProgressLine:
+        """Report that a fault's start or heal is verified by all the awaited observations."""
+        total = evidence.of
+        if evidence.began:
+            observation = {
+                "cut": f"{total} of {total} monitored pairs cut",
+                "down": f"{count(total, 'node')} down",
+                "paused": f"{count(total, 'node')} paused",
+                "clock": f"clock skew measured on {count(total, 'node')}",
+            }[evidence.claim]
+            return self._line(f"{evidence.occurrence} active (verified: {observation})", "", evidence.since)
+        observation = {
+            "cut": f"{total} of {total} monitored pairs reachable",
+            "down": f"{count(total, 'node')} restarted",
+            "paused": f"{count(total, 'node')} resumed",
+            "clock": f"clock restored on {count(total, 'node')}",
+        }[evidence.claim]
+        return self._line(f"{evidence.occurrence} healed (verified: {observation})", "", evidence.since)
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
+        """Count a heartbeat's loss or return as evidence that a cut is active or healed."""
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
         self._passed[pair] = through or self._passed.get(pair, False)
         return self._record_evidence("cut", pair, began=not through, at=event.get("since"))
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
         """Report the first reachability scan after each state change, if any pairs should be cut."""
-        running = [n for n in self.scene.names if self.scene.status(n) == "running"]
-        both, every = self.scene.cuts.agreement(Cuts.read(event.get("reach")), running)
-        if not every or self._swept is self.scene.state:
+        running = [node for node in self.scene.names if self.scene.status(node) == "running"]
+        confirmed, expected = self.scene.cuts.agreement(Cuts.read(event.get("reach")), running)
+        if not expected or self._swept is self.scene.state:
             return []
         self._swept = self.scene.state
-        blind = sum(not passed and self.scene.cuts.severs(*pair) for pair, passed in self._passed.items())
-        if blind and both == every:
-            text = f"reachability scan: no evidence for {count(blind, 'pair')} whose probes have never passed"
+        unverifiable = sum(
+            not passed and self.scene.cuts.severs(*pair) for pair, passed in self._passed.items()
+        )
+        if unverifiable and confirmed == expected:
+            text = (
+                f"reachability scan: no evidence for {count(unverifiable, 'pair')} "
+                "whose probes have never passed"
+            )
             return [self._line(text, "warn")]
-        tone = "" if both == every else "bad"
-        return [self._line(f"reachability scan: {both} of {every} pairs that should be cut are cut", tone)]
+        tone = "" if confirmed == expected else "bad"
+        return [
+            self._line(f"reachability scan: {confirmed} of {expected} pairs that should be cut are cut", tone)
+        ]
 
     def _on_down(self, event: Event) -> list[ProgressLine]:
+        """Count a node's exit as evidence, and report it if the node left under churn."""
         node = str(event["node"])
-        left = [self._line(f"{node} left", "warn")] if self._churns(node) else []
-        return left + self._record_evidence("down", node, began=True)
+        lines = [self._line(f"{node} left", "warn")] if self._churns(node) else []
+        return lines + self._record_evidence("down", node, began=True)
 
     def _on_paused(self, event: Event) -> list[ProgressLine]:
         return self._record_evidence("paused", str(event["node"]), began=True)
@@ -267,38 +304,43 @@ class ProgressReporter:
         return self._record_evidence("paused", str(event["node"]), began=False)
 
     def _on_clock(self, event: Event) -> list[ProgressLine]:
+        """Report a clock measurement's problems, and count it as evidence of skew or of its removal."""
         node, restored = str(event["node"]), bool(event.get("restored"))
-        lines = [self._line(f"{node}: {p}", "bad") for p in _as_strings(event.get("problems"))]
+        lines = [self._line(f"{node}: {problem}", "bad") for problem in _as_strings(event.get("problems"))]
         if not restored and not event.get("offset_ns"):
             return lines  # the node has no process whose clock could be read
         return lines + self._record_evidence("clock", node, began=not restored)
 
     def _on_storage(self, event: Event) -> list[ProgressLine]:
+        """Report a storage fault's effect on a node, as a problem if unverified. Its end is not shown."""
         if str(event["what"]).endswith("_end"):
             return []
         return [self._line(f"{event['node']}: {event['why']}", "" if event["verified"] else "bad")]
 
     def _on_activity(self, event: Event) -> list[ProgressLine]:
         """Report a finished Chaos Toolkit activity; one without a ``trial`` is a rollback."""
-        good = event.get("status") == "succeeded"
+        has_succeeded = event.get("status") == "succeeded"
         label = event.get("trial") or f"rollback '{event.get('name')}'"
         return [
-            self._line(f"{label}: {describe_activity(cast('ActivityEvent', event))}", "" if good else "bad")
+            self._line(
+                f"{label}: {describe_activity(cast('ActivityEvent', event))}", "" if has_succeeded else "bad"
+            )
         ]
 
     def _on_probe(self, event: Event) -> list[ProgressLine]:
         """Report a Chaos Toolkit probe whose result has changed."""
         key, met = f"probe {event.get('key')}", event.get("met")
-        before, self._reported[key] = self._reported.get(key, "True"), str(met)
-        if str(met) == before:
+        previous, self._reported[key] = self._reported.get(key, "True"), str(met)
+        if str(met) == previous:
             return []
-        name, answer = event.get("name"), shown(event.get("output"))
+        name, output = event.get("name"), shown(event.get("output"))
         if met is None:
             return [self._line(f"probe {name} could not be run: {event.get('why')}", "warn")]
-        within = "is within its tolerance again" if met else "is not within its tolerance"
-        return [self._line(f"{name} {within}: {answer}", "" if met else "warn")]
+        status = "is within its tolerance again" if met else "is not within its tolerance"
+        return [self._line(f"{name} {status}: {output}", "" if met else "warn")]
 
     def _on_lapsed(self, event: Event) -> list[ProgressLine]:
+        """Report that a fault was not active for some time although it should have been."""
         node = f" of {event['node']}" if event.get("node") else ""
         return [
             self._line(
@@ -323,39 +365,58 @@ class ProgressReporter:
         return [self._line(f"{event['node']} exited unexpectedly, {cause}{Crash.of(event).quote}", "bad")]
 
     def _on_sample(self, event: Event) -> list[ProgressLine]:
+        """Report what the steady state still lacks; after it, the nodes that stop or resume responding."""
         silent = {
-            n
-            for n, answers in self.scene.answers.items()
-            if answers is False and self.scene.status(n) == "running"
+            node
+            for node, answers in self.scene.answers.items()
+            if answers is False and self.scene.status(node) == "running"
         }
         if self.scene.zero is None:
-            have, of = sum(a is True for a in self.scene.answers.values()), len(self.scene.names)
-            first = next(
-                (n for n in self.scene.names if n in silent and self.scene.failure_reasons.get(n)), None
+            responding, total = (
+                sum(responds is True for responds in self.scene.answers.values()),
+                len(self.scene.names),
             )
-            silence = f" ({first}: {self.scene.failure_reasons[first]})" if first else ""
-            missing = f"{have} of {count(of, 'node')} responding{silence}"
-            if have == of and self._awaited:  # the engine announces each new reason
+            first_silent = next(
+                (
+                    node
+                    for node in self.scene.names
+                    if node in silent and self.scene.failure_reasons.get(node)
+                ),
+                None,
+            )
+            silence = f" ({first_silent}: {self.scene.failure_reasons[first_silent]})" if first_silent else ""
+            missing = f"{responding} of {count(total, 'node')} responding{silence}"
+            if responding == total and self._awaited:  # the engine announces each new reason
                 return []
-            if have == of and self.scene.standing:
-                open_ = [str(r["reason"]) for r in self.scene.standing if r["answer"] != "held"]
-                missing = "; ".join(dict.fromkeys(open_)) or "its conditions are met and must keep holding"
+            if responding == total and self.scene.standing:
+                unmet_reasons = [str(row["reason"]) for row in self.scene.standing if row["answer"] != "held"]
+                missing = (
+                    "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
+                )
             if missing == self._reported.get("waiting"):
                 return []
             if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
                 self._reported["waiting"] = missing
             return lines
-        lost = [n for n in self.scene.names if n in silent - self._silent]
-        back = [n for n in self.scene.names if n in self._silent - silent and self.scene.answers.get(n)]
+        newly_silent = [node for node in self.scene.names if node in silent - self._silent]
+        recovered = [
+            node
+            for node in self.scene.names
+            if node in self._silent - silent and self.scene.answers.get(node)
+        ]
         self._silent = silent
         lines = []
-        if lost:
-            why = self.scene.failure_reasons.get(lost[0])
-            verb = "is not responding" if len(lost) == 1 else "are not responding"
-            lines.append(self._line(f"{format_names(lost)} {verb}{f' ({why})' if why else ''}", "warn"))
-        if back:
+        if newly_silent:
+            reason = self.scene.failure_reasons.get(newly_silent[0])
+            verb = "is not responding" if len(newly_silent) == 1 else "are not responding"
             lines.append(
-                self._line(f"{format_names(back)} {'is' if len(back) == 1 else 'are'} responding again")
+                self._line(f"{format_names(newly_silent)} {verb}{f' ({reason})' if reason else ''}", "warn")
+            )
+        if recovered:
+            lines.append(
+                self._line(
+                    f"{format_names(recovered)} {'is' if len(recovered) == 1 else 'are'} responding again"
+                )
             )
         return lines
 
@@ -367,6 +428,7 @@ class ProgressReporter:
         return [self._line(f"{crash.node} {verb} ({crash.how}){crash.quote}", tone)]
 
     def _on_log(self, event: Event) -> list[ProgressLine]:
+        """Print a matching log line, up to ``SHOWN_MATCHES`` for each node and pattern."""
         if "ids" in event:  # receipts for propagation figures, not notable lines
             return []
         node, pattern = key = event.get("node"), event.get("pattern")
@@ -387,32 +449,38 @@ class ProgressReporter:
         return [self._line(text, tone) for text, tone in event.get("notices", ())]
 
     def _on_heal(self, event: Event) -> list[ProgressLine]:
-        why = event.get("why")
-        return [] if why in ("plan", "end", *_EARLY) else [self._line(f"healing everything ({why})", "warn")]
+        """Report that all faults are being healed, unless the run is ending normally."""
+        reason = event.get("why")
+        return (
+            []
+            if reason in ("plan", "end", *_EARLY)
+            else [self._line(f"healing everything ({reason})", "warn")]
+        )
 
     def _on_healed(self, event: Event) -> list[ProgressLine]:
         return [self._line(f"NOT HEALED: {text}", "bad") for text in event.get("left", ())]
 
     def _on_kept(self, event: Event) -> list[ProgressLine]:
-        word = str(event.get("verdict", ""))
-        tone = {"held": "good", "violated": "bad"}.get(word, "warn")
-        lines = [self._line(f"verdict: {word}", tone)]
+        """Report the verdict of a run whose network is kept running."""
+        verdict = str(event.get("verdict", ""))
+        tone = {"held": "good", "violated": "bad"}.get(verdict, "warn")
+        lines = [self._line(f"verdict: {verdict}", tone)]
         lines += [self._line(f"  {reason}", tone) for reason in event.get("reasons", ())]
         return [*lines, self._line("the network is kept running until Ctrl-C or 'seatrial down'", "warn")]
 
     def _on_end(self, event: Event) -> list[ProgressLine]:
-        why, detail = event.get("why"), event.get("detail")
-        if why in _EARLY:
-            return [self._line(f"the trial is over: {_EARLY[why]}")]
-        words = "the trial is over" if why == "plan" else f"the trial ended early ({why})"
-        return [self._line(f"{words}{f': {detail}' if detail else ''}", "" if why == "plan" else "bad")]
+        reason, detail = event.get("why"), event.get("detail")
+        if reason in _EARLY:
+            return [self._line(f"the trial is over: {_EARLY[reason]}")]
+        text = "the trial is over" if reason == "plan" else f"the trial ended early ({reason})"
+        return [self._line(f"{text}{f': {detail}' if detail else ''}", "" if reason == "plan" else "bad")]
 
 
 _EARLY = {"violated": "an expectation is definitively violated", "decided": "all recovery expectations held"}
 """Normal reasons for a trial to end before its plan does."""
 
 
-def _near(planned: float | None, due: float) -> bool:
+def _is_near(planned: float | None, due: float) -> bool:
     return planned is not None and abs(planned - due) <= NEAR_S
 
 
@@ -429,7 +497,9 @@ def _describe_step(step: Event, state: RunState) -> str:
     sides = step.get("sides") or {}
     if sides:
         sideless = set(step.get("targets", ())).difference(*sides.values())
-        targets = f" {state.format_nodes(n for n in step['targets'] if n in sideless)}" if sideless else ""
+        targets = (
+            f" {state.format_nodes(node for node in step['targets'] if node in sideless)}" if sideless else ""
+        )
         return f"{kind}{targets}: " + ", ".join(
             f"{side} = {state.format_nodes(values)}" for side, values in sides.items()
         )
@@ -438,26 +508,36 @@ def _describe_step(step: Event, state: RunState) -> str:
     return f"{kind} {state.format_nodes(step.get('targets', ()))}{ranges}"
 
 
-def _ports(step: Event, change: Event) -> str:
+def _describe_blocked_ports(step: Event, change: Event) -> str:
     """Describe the ports that a step blocks, or return "" if it is not a per-port partition."""
     if "port_cut" not in step.get("claims", ()):
         return ""
-    closed = (change.get("state") or {}).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
-    hit = {i for i, block in enumerate(closed["blocks"]) if set(block) & set(step.get("targets", ()))}
-    ports = dict.fromkeys(str(p) for i, j, of in closed[PortCut.pairs] if {i, j} <= hit for p in of)
+    port_cuts = (change.get("state") or {}).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
+    target_blocks = {
+        i for i, block in enumerate(port_cuts["blocks"]) if set(block) & set(step.get("targets", ()))
+    }
+    ports = dict.fromkeys(
+        str(port)
+        for i, j, cut_ports in port_cuts[PortCut.pairs]
+        if {i, j} <= target_blocks
+        for port in cut_ports
+    )
     return f"; blocked ports: {', '.join(map(clean, ports))}" if ports else ""
 
 
-def _format_range(field: str, of: Mapping[str, float]) -> str:
+def _format_range(field: str, values_by_node: Mapping[str, float]) -> str:
     """Format the targets' randomly chosen values as a single value or a range."""
     from faults.quantities import FORMATTERS
 
     unit = "ppm" if field == "drift" else " s"
-    ends = (min(of.values()), max(of.values()))
+    extremes = (min(values_by_node.values()), max(values_by_node.values()))
     return " to ".join(
-        dict.fromkeys(FORMATTERS[field](end) if field in FORMATTERS else f"{end:+g}{unit}" for end in ends)
+        dict.fromkeys(
+            FORMATTERS[field](value) if field in FORMATTERS else f"{value:+g}{unit}" for value in extremes
+        )
     )
 
 
 def _as_strings(value: Any) -> list[str]:
-    return [str(v) for v in value] if isinstance(value, list | tuple) else [str(value)] if value else []
+    """Convert a list, a single value or nothing to a list of strings."""
+    return [str(item) for item in value] if isinstance(value, list | tuple) else [str(value)] if value else []

@@ -8,7 +8,7 @@ HEADINGS = ("phase", "messages", "delivered", "to 50%", "to 90%", "to all")
 
 
 def propagation_rows(found: Propagation) -> list[tuple[str, ...]]:
-    """Return the headings and one row per phase."""
+    """Return the headings and one row per phase of ``found``, a pattern's figures in the verdict."""
     rows: list[tuple[str, ...]] = [HEADINGS]
     decimals = _decimals(found)
     for name, phase in found["phases"].items():
@@ -20,7 +20,7 @@ def propagation_rows(found: Propagation) -> list[tuple[str, ...]]:
 
 
 def propagation_note(found: Propagation) -> str:
-    """State the resolution, and the nodes that the figures leave out."""
+    """State the resolution of the figures ``found``, and the nodes that they leave out."""
     omitted = len(found["incomplete_logs"])
     note = f"median times to reach a share of the nodes, ±{found['resolution_s']:.{_decimals(found)}f} s"
     if 0 < (stamped := found.get("timestamped", 0.0)) < 0.995:

@@ -40,6 +40,7 @@ class Quantity:
 
 
 def _propagation(share: str, *, is_default: bool = False) -> Quantity:
+    """Define the quantity of the time in which messages reach a percentage of the nodes."""
     censored = f"the median message never reached {share} of the nodes"
     return Quantity(f"time to {share} of nodes", "ms", "a 'propagates' check", censored, True, is_default)
 
@@ -82,7 +83,9 @@ class Metric(NamedTuple):
 
     def title(self, among: Sequence[Metric]) -> str:
         """Return the axis or table title. It names the subject if ``among`` has several."""
-        subject = f"of {self.of}" if any(m.name == self.name and m.of != self.of for m in among) else ""
+        subject = (
+            f"of {self.of}" if any(other.name == self.name and other.of != self.of for other in among) else ""
+        )
         if self.name == "recovery" and self.of:
             subject = self.of if self.of.startswith("after ") else f"of {self.of}"
         unit = f"({self.quantity.unit})" if self.quantity.unit else ""
@@ -92,14 +95,14 @@ class Metric(NamedTuple):
 def estimates(group: Group) -> dict[Metric, Estimate]:
     """Return a group's estimates. The summary of an earlier version has only ``recoveries``."""
     if "quantities" in group:
-        return {Metric.from_json(one): one for one in group["quantities"]}
+        return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
     return {
         Metric("recovery", name): {
-            **{key.removesuffix("_s"): value for key, value in one.items()},
-            "censored": one["never"],
-            "limit": one["within_s"],
+            **{key.removesuffix("_s"): value for key, value in estimate.items()},
+            "censored": estimate["never"],
+            "limit": estimate["within_s"],
         }
-        for name, one in group["recoveries"].items()
+        for name, estimate in group["recoveries"].items()
     }
 
 
@@ -111,28 +114,41 @@ def select(groups: Sequence[Group], names: Sequence[str] = ()) -> list[Metric]:
     """
     measured = list(dict.fromkeys(metric for group in groups for metric in estimates(group)))
     if not names:
-        names = [n for n, one in QUANTITIES.items() if one.is_default and any(m.name == n for m in measured)]
-    return list(dict.fromkeys(metric for text in names for metric in _select(measured, text)))
+        names = [
+            name
+            for name, quantity in QUANTITIES.items()
+            if quantity.is_default and any(candidate.name == name for candidate in measured)
+        ]
+    return list(dict.fromkeys(metric for text in names for metric in _select_by_name(measured, text)))
 
 
-def _select(measured: Sequence[Metric], text: str) -> list[Metric]:
-    name, phase = _parse(text)
+def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
+    """Return the measured metrics for one ``NAME`` or ``NAME:PHASE``. Raises QuantityError."""
+    name, phase = _parse_quantity(text)
     matching = [metric for metric in measured if metric.name == name]
     if not matching:
-        others = ", ".join(dict.fromkeys(metric.name for metric in measured)) or "nothing"
+        available = ", ".join(dict.fromkeys(metric.name for metric in measured)) or "nothing"
         needs = QUANTITIES[name].source
-        raise QuantityError(f"no conclusive trial measured '{name}', which needs {needs}; measured: {others}")
+        raise QuantityError(
+            f"no conclusive trial measured '{name}', which needs {needs}; measured: {available}"
+        )
     if not phase:
-        order = ("during", "before", "after", "")
-        best = {m.of: m for m in sorted(matching, key=lambda m: order.index(m.phase), reverse=True)}
-        return [metric for metric in matching if best[metric.of] == metric]
+        phase_preference = ("during", "before", "after", "")
+        preferred = {
+            candidate.of: candidate
+            for candidate in sorted(
+                matching, key=lambda candidate: phase_preference.index(candidate.phase), reverse=True
+            )
+        }
+        return [metric for metric in matching if preferred[metric.of] == metric]
     if not (chosen := [metric for metric in matching if metric.phase == phase]):
-        others = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in matching))
-        raise QuantityError(f"no conclusive trial measured '{name}' {PHASES[phase]}; measured: {others}")
+        available = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in matching))
+        raise QuantityError(f"no conclusive trial measured '{name}' {PHASES[phase]}; measured: {available}")
     return chosen
 
 
-def _parse(text: object) -> tuple[str, str]:
+def _parse_quantity(text: object) -> tuple[str, str]:
+    """Split and validate ``NAME`` or ``NAME:PHASE``. Raises QuantityError."""
     name, _, phase = clean(text).strip().partition(":")
     if name not in QUANTITIES:
         raise QuantityError(f"unknown quantity '{name}'{nearest_or_all(name, QUANTITIES)}")
@@ -145,8 +161,13 @@ def _parse(text: object) -> tuple[str, str]:
 
 def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[str]:
     """State the resolution of the propagation times among ``metrics``."""
-    timed = [m for m in metrics if m.name.startswith("propagation")]
-    resolutions = [one["resolution"] for g in groups for m, one in estimates(g).items() if m in timed]
+    propagation_metrics = [metric for metric in metrics if metric.name.startswith("propagation")]
+    resolutions = [
+        estimate["resolution"]
+        for group in groups
+        for metric, estimate in estimates(group).items()
+        if metric in propagation_metrics
+    ]
     return (
         [f"Resolution of propagation times: {format_duration(max(resolutions) / 1000)}"]
         if resolutions

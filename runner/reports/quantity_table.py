@@ -24,12 +24,15 @@ def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""
     if estimate is None:
         return trials, "–", "–", "–", "–"
-    median, low, high, worst = (_format(metric, estimate, key) for key in ("median", "low", "high", "worst"))
+    median, low, high, worst = (
+        _format_statistic(metric, estimate, key) for key in ("median", "low", "high", "worst")
+    )
     interval = "–" if measured == 1 else low if estimate["low"] is None else f"{low} to {high}"
     return trials, median, interval, worst, str(estimate["censored"] or "–")
 
 
-def _format(metric: Metric, estimate: Estimate, key: str) -> str:
+def _format_statistic(metric: Metric, estimate: Estimate, key: str) -> str:
+    """Format one statistic of an estimate. A censored one is ``>LIMIT`` if it must exceed the limit."""
     if estimate.get(key) is not None:
         return metric.quantity.format(estimate[key])
     # A median between an observed and a censored value need not exceed the limit.
@@ -41,15 +44,15 @@ def _format(metric: Metric, estimate: Estimate, key: str) -> str:
 
 def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
     """Return one row per metric and group. Censored statistics are infinite, and unknown ones are None."""
-    names, given = parameter_cells(groups, _GROUP_COLUMNS)
+    names, parameter_rows = parameter_cells(groups, _GROUP_COLUMNS)
     rows = []
     for metric in metrics:
-        for group, values in zip(groups, given, strict=True):
+        for group, values in zip(groups, parameter_rows, strict=True):
             estimate = estimates(group).get(metric)
             measured, censored = (estimate["trials"], estimate["censored"]) if estimate else (0, 0)
             counts = measured, censored, group["held"] + group["violated"] - measured, group["inconclusive"]
             numbers = [
-                estimate and (float("inf") if estimate[k] is None else estimate[k]) for k in STATISTICS
+                estimate and (float("inf") if estimate[key] is None else estimate[key]) for key in STATISTICS
             ]
             columns = *metric, metric.quantity.unit
             rows.append([group["scenario"], *values, *columns, *counts, *numbers, group["undisturbed"]])
@@ -60,11 +63,15 @@ def trial_table(
     trials: Sequence[Mapping[str, Any]], metrics: Sequence[Metric], *, as_written: bool = False
 ) -> Table:
     """Return one row per trial and metric. Inconclusive trials have rows without values."""
-    names, given = parameter_cells(trials, _TRIAL_COLUMNS, as_written=as_written)
+    names, parameter_rows = parameter_cells(trials, _TRIAL_COLUMNS, as_written=as_written)
     rows = []
-    for trial, values in zip(trials, given, strict=True):
-        measured = {Metric.from_json(one): one for one in trial["measurements"]}
-        columns = [trial["scenario"], *values, *(trial[k] for k in ("run", "undisturbed", "seed", "verdict"))]
+    for trial, values in zip(trials, parameter_rows, strict=True):
+        measured = {Metric.from_json(item): item for item in trial["measurements"]}
+        columns = [
+            trial["scenario"],
+            *values,
+            *(trial[field] for field in ("run", "undisturbed", "seed", "verdict")),
+        ]
         for metric in metrics:
             measurement = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
             rows.append([*columns, *metric, metric.quantity.unit, *measurement])

@@ -31,36 +31,41 @@ class Cuts:
         if not value:
             return cls()
         return cls(
-            tuple(tuple(b) for b in value.get("blocks", ())),
+            tuple(tuple(block) for block in value.get("blocks", ())),
             frozenset((int(i), int(j)) for i, j in value.get("cut", ())),
         )
 
     def group_indexes(self) -> dict[str, int]:
         """Return the index of each node's group."""
-        return {n: i for i, block in enumerate(self.blocks) for n in block}
+        return {node: i for i, block in enumerate(self.blocks) for node in block}
 
     def severs(self, a: str, b: str) -> bool:
         """Return whether packets from ``a`` to ``b`` are dropped."""
-        at = self.group_indexes()
-        return a != b and (at.get(a, -1), at.get(b, -1)) in self.cut
+        group_of = self.group_indexes()
+        return a != b and (group_of.get(a, -1), group_of.get(b, -1)) in self.cut
 
     def agreement(self, seen: Cuts, among: Iterable[str]) -> tuple[int, int]:
-        """Count the ordered pairs of ``among`` that this partition cuts: (also cut in ``seen``, total).
+        """Count the ordered pairs of nodes in ``among`` that this partition cuts.
 
-        Equivalent nodes are counted as a group, which avoids enumerating every pair.
+        Return how many of them the observed partition ``seen`` cuts too, and their total. Nodes that share a
+        group in both partitions are counted together, which avoids enumerating every pair.
         """
         own_group, seen_group = self.group_indexes(), seen.group_indexes()
-        groups: dict[tuple[int, int], int] = {}
+        node_counts: dict[tuple[int, int], int] = {}
         for name in among:
             key = (own_group.get(name, -1), seen_group.get(name, -1))
-            groups[key] = groups.get(key, 0) + 1
+            node_counts[key] = node_counts.get(key, 0) + 1
         agreed = total = 0
-        for (i, p), n in groups.items():
-            for (j, q), m in groups.items():
-                if (i, j) in self.cut:
-                    pairs = n * m if (i, p) != (j, q) else n * (n - 1)
+        for (own_from, seen_from), senders in node_counts.items():
+            for (own_to, seen_to), receivers in node_counts.items():
+                if (own_from, own_to) in self.cut:
+                    pairs = (
+                        senders * receivers
+                        if (own_from, seen_from) != (own_to, seen_to)
+                        else senders * (senders - 1)
+                    )
                     total += pairs
-                    agreed += pairs if (p, q) in seen.cut else 0
+                    agreed += pairs if (seen_from, seen_to) in seen.cut else 0
         return agreed, total
 
 
@@ -97,9 +102,9 @@ class RunState:
     def feed(self, event: Event) -> None:
         """Apply one event; kinds that carry no state are ignored."""
         self.now = float(event.get("t", self.now))
-        fold = getattr(self, f"_on_{event['event']}", None)
-        if fold is not None:
-            fold(event)
+        handler = getattr(self, f"_on_{event['event']}", None)
+        if handler is not None:
+            handler(event)
 
     def timeline(self, at: float | None) -> float | None:
         """Convert a run-clock time to seconds since the steady state, or None before it is reached."""
@@ -116,7 +121,7 @@ class RunState:
     def active(self, at: float | None = None) -> list[Event]:
         """Return the steps that are planned to be active at a time (default: now)."""
         t = self.now if at is None else at
-        return [s for s in self.steps.values() if _covers(s, t)]
+        return [step for step in self.steps.values() if _covers(step, t)]
 
     def phase(self) -> str:
         """Describe the current phase, such as ``starting nodes``, ``split + crash`` or ``healing``."""
@@ -126,16 +131,16 @@ class RunState:
             return "healing"
         if self.zero is None:
             return "starting nodes" if len(self.started) < len(self.names) else "waiting for the steady state"
-        active = [str(s["trial"]) for s in self.active()]
+        active = [str(step["trial"]) for step in self.active()]
         return " + ".join(active) if active else "no fault"
 
     def running(self) -> list[str]:
         """Return the nodes that should be running, except helpers."""
-        return [n for n in self.names if self.status(n) == "running" and n not in self.helpers]
+        return [node for node in self.names if self.status(node) == "running" and node not in self.helpers]
 
     def census(self) -> str:
         """Count the network: ``9 nodes``, or ``4 participants (8 nodes) and 1 helper``."""
-        members = [n for n in self.names if n not in self.helpers]
+        members = [node for node in self.names if node not in self.helpers]
         text = count(len(members), "node")
         if self.participants.declared:
             text = f"{count(self.participants.count(members), 'participant')} ({text})"
@@ -143,14 +148,19 @@ class RunState:
 
     def format_nodes(self, names: Iterable[str], limit: int = 6) -> str:
         """Format node names, with complete participants by number: ``participants 1 2 and el3``."""
-        left = dict.fromkeys(names)
-        complete = [n for n, clients in self.participants.members.items() if all(c in left for c in clients)]
+        selected = dict.fromkeys(names)
+        complete = [
+            participant
+            for participant, clients in self.participants.members.items()
+            if all(client in selected for client in clients)
+        ]
         if not complete:
-            return format_names(left, limit)
+            return format_names(selected, limit)
         rest = [
-            n
-            for n in left
-            if n not in self.participants.nodes or self.participants.nodes[n].participant not in complete
+            node
+            for node in selected
+            if node not in self.participants.nodes
+            or self.participants.nodes[node].participant not in complete
         ]
         text = f"participant{'s' * (len(complete) > 1)} {format_names(complete, limit)}"
         return f"{text} and {format_names(rest, limit)}" if rest else text
@@ -167,17 +177,19 @@ class RunState:
             running, edges, participants = self.running(), self.overlay, self.participants
             if participants.declared:
                 linked = set(participants.whole(filter(participants.carries_votes, running)))
-                running = [n for n in running if n in linked]
-                internal = ((clients[0], n) for clients in participants.split(running) for n in clients)
-                edges = (*internal, *(e for e in edges if all(map(participants.carries_votes, e))))
+                running = [node for node in running if node in linked]
+                internal = ((clients[0], node) for clients in participants.split(running) for node in clients)
+                edges = (*internal, *(edge for edge in edges if all(map(participants.carries_votes, edge))))
             self._components = connected(running, edges)
         return self._components
 
     def _on_run(self, event: Event) -> None:
         self.run = event
-        self.names = tuple(n["name"] if isinstance(n, Mapping) else str(n) for n in event.get("nodes", ()))
-        nodes = (n for n in event.get("nodes", ()) if isinstance(n, Mapping))
-        self.helpers = frozenset(n["name"] for n in nodes if n.get("helper"))
+        self.names = tuple(
+            node["name"] if isinstance(node, Mapping) else str(node) for node in event.get("nodes", ())
+        )
+        nodes = (node for node in event.get("nodes", ()) if isinstance(node, Mapping))
+        self.helpers = frozenset(node["name"] for node in nodes if node.get("helper"))
         self.participants = participants_of(event)
 
     def _on_steady(self, event: Event) -> None:
@@ -187,6 +199,7 @@ class RunState:
         self.steps[str(event["trial"])] = event
 
     def _on_model(self, event: Event) -> None:
+        """Adopt a commanded state, unless a later one has already replaced it."""
         at = float(event.get("at", event["t"]))
         if at < self._state_since:  # a slow change, which a later one has replaced
             return
@@ -198,6 +211,7 @@ class RunState:
         self.started.add(str(event["node"]))
 
     def _on_sample(self, event: Event) -> None:
+        """Update each node's responsiveness and facts, and the overlay graph."""
         for name, view in event.get("nodes", {}).items():
             if "answers" in view:
                 self.answers[name] = view["answers"]
@@ -223,6 +237,7 @@ class RunState:
 
 
 def _covers(step: Event, at: float) -> bool:
+    """Return whether a step is planned to be active at a time."""
     start, end = step.get("start"), step.get("end")
     return start is not None and start <= at and (end is None or at < end)
 
@@ -232,18 +247,18 @@ def connected(names: Sequence[str], edges: Iterable[tuple[str, str]]) -> list[li
 
     Members keep the order of ``names``. Edges to other nodes are ignored.
     """
-    parent = {n: n for n in names}
+    parent = {node: node for node in names}
 
-    def root(n: str) -> str:
-        while parent[n] != n:
-            parent[n] = parent[parent[n]]
-            n = parent[n]
-        return n
+    def root(node: str) -> str:
+        while parent[node] != node:
+            parent[node] = parent[parent[node]]
+            node = parent[node]
+        return node
 
-    for a, b in edges:
-        if a in parent and b in parent:
-            parent[root(a)] = root(b)
-    parts: dict[str, list[str]] = {}
-    for n in names:
-        parts.setdefault(root(n), []).append(n)
-    return sorted(parts.values(), key=len, reverse=True)
+    for first, second in edges:
+        if first in parent and second in parent:
+            parent[root(first)] = root(second)
+    components: dict[str, list[str]] = {}
+    for node in names:
+        components.setdefault(root(node), []).append(node)
+    return sorted(components.values(), key=len, reverse=True)

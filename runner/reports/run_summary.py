@@ -51,27 +51,33 @@ def summary(
     paint = paint or Paint()
     header, reasons = _header(verdict, width, paint)
     footer = _footer(verdict, directory, width, paint)
-    wraps = len(NEXT_STEPS + clean(directory)) > width  # the terminal wraps it; a truncated path is useless
-    max_lines = max(height - 1 - len(header) - len(footer) - wraps, 8)
-    required = len(_expectations(verdict["expectations"], reasons, width, 0, paint))
-    fault_room = min(max_lines - required, max(max_lines // 2, max_lines - 4 - len(verdict["expectations"])))
-    faults = _faults(verdict.get("faults", ()), width, fault_room, paint)
-    expectations = _expectations(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
+    path_wraps = (
+        len(NEXT_STEPS + clean(directory)) > width
+    )  # the terminal wraps it; a truncated path is useless
+    max_lines = max(height - 1 - len(header) - len(footer) - path_wraps, 8)
+    required_lines = len(_expectation_table(verdict["expectations"], reasons, width, 0, paint))
+    max_fault_lines = min(
+        max_lines - required_lines, max(max_lines // 2, max_lines - 4 - len(verdict["expectations"]))
+    )
+    faults = _fault_table(verdict.get("faults", ()), width, max_fault_lines, paint)
+    expectations = _expectation_table(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
     return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
 
 
 def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list[str]]:
     """Return the heading's lines and the reasons that they show, which the table does not repeat."""
-    word = str(verdict["verdict"]).upper()
+    outcome = str(verdict["verdict"]).upper()
     name = clean(verdict.get("scenario", {}).get("name", ""))
     right = f"seed {verdict.get('seed')}"
-    free_width = width - len(word) - len(right) - 4
+    free_width = width - len(outcome) - len(right) - 4
     title = truncate(name, free_width)
-    lines = [f"{paint(title, 'bold')}: {paint.verdict(word)}{right:>{width - len(title) - len(word) - 2}}"]
-    reasons = [clean(r) for r in verdict.get("reasons", ())]
+    lines = [
+        f"{paint(title, 'bold')}: {paint.verdict(outcome)}{right:>{width - len(title) - len(outcome) - 2}}"
+    ]
+    reasons = [clean(raw_reason) for raw_reason in verdict.get("reasons", ())]
     for reason in reasons[:3]:
-        broken = wrap(reason, width - 4)
-        lines += [f"  {'- ' if i == 0 else '  '}{part}" for i, part in enumerate(broken)]
+        wrapped = wrap(reason, width - 4)
+        lines += [f"  {'- ' if i == 0 else '  '}{part}" for i, part in enumerate(wrapped)]
     if len(reasons) > 3:
         lines.append(f"  … and {count(len(reasons) - 3, 'more reason')} in verdict.json")
     for remedy in verdict.get("remedies", ())[:MAX_REMEDIES]:
@@ -92,7 +98,7 @@ def _wrap_indented(text: str, width: int) -> list[str]:
     return [first, *(f"  {part}" for part in rest)]
 
 
-def _expectations(
+def _expectation_table(
     rows: Sequence[Mapping[str, Any]], notes: Sequence[str], width: int, max_lines: int, paint: Paint
 ) -> list[str]:
     """Format the expectation table within ``max_lines`` lines.
@@ -101,21 +107,23 @@ def _expectations(
     """
     if not rows:
         return ["", "  no expectations: the verdict covers only fault injection and healing"]
-    name_width = min(max([len("expectation"), *(len(clean(r["name"])) for r in rows)]), width - 36)
+    name_width = min(
+        max([len("expectation"), *(len(clean(expectation["name"])) for expectation in rows)]), width - 36
+    )
     lines = [
         "",
         paint(f"  {'expectation':<{name_width}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim"),
     ]
-    ordered = sorted(rows, key=lambda r: -_SEVERITY.get(r["verdict"], 1))
+    ordered = sorted(rows, key=lambda expectation: -_SEVERITY.get(expectation["verdict"], 1))
     remaining = len(ordered)
     for row in ordered:
-        entry = _expectation(row, name_width, width, paint)
+        entry = _expectation_lines(row, name_width, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
             entry = entry[:1]
         is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
         if not is_required and len(lines) + len(entry) + (remaining > 1) > max_lines:
             break
-        coverage = _coverage(row, width, paint) if row["verdict"] == "held" else []
+        coverage = _coverage_lines(row, width, paint) if row["verdict"] == "held" else []
         lines += entry + coverage
         max_lines += len(coverage)
         remaining -= 1
@@ -126,54 +134,68 @@ def _expectations(
     return lines
 
 
-def _expectation(row: Mapping[str, Any], wide: int, width: int, paint: Paint) -> list[str]:
-    word = row["verdict"]
+def _expectation_lines(row: Mapping[str, Any], name_width: int, width: int, paint: Paint) -> list[str]:
+    """Format an expectation's table row, followed by its reason unless it held."""
+    outcome = row["verdict"]
     recovered, within = format_duration(row.get("recovery_s")), format_duration(row.get("within_s"))
-    mark = paint.verdict(word) + " " * (8 - len(word))
-    line = f"  {truncate(clean(row['name']), wide):<{wide}}  {mark}  {recovered:>10}  {within:>8}"
-    if word == "held":
+    verdict_cell = paint.verdict(outcome) + " " * (8 - len(outcome))
+    line = (
+        f"  {truncate(clean(row['name']), name_width):<{name_width}}  "
+        f"{verdict_cell}  {recovered:>10}  {within:>8}"
+    )
+    if outcome == "held":
         return [line]
     return [line, *(f"      {part}" for part in wrap(row.get("reason", ""), width - 6))]
 
 
 def coverage_text(row: Mapping[str, Any]) -> str:
     """Format an expectation's coverage: ``412 of 412 writes read back; 96 reads during split``."""
-    counts = (str(Coverage(c["unit"], c["examined"], c.get("required"))) for c in row.get("coverage", ()))
+    counts = (
+        str(Coverage(entry["unit"], entry["examined"], entry.get("required")))
+        for entry in row.get("coverage", ())
+    )
     halts = (
-        f"a halt of up to {format_duration(one['longest_halt_s'])} would pass "
-        f"({one['fact']} rises every {format_duration(one['interval_s'])})"
-        for one in row.get("progress_limits", ())
+        f"a halt of up to {format_duration(limit['longest_halt_s'])} would pass "
+        f"({limit['fact']} rises every {format_duration(limit['interval_s'])})"
+        for limit in row.get("progress_limits", ())
     )
     return "; ".join([*counts, *halts])
 
 
-def _coverage(row: Mapping[str, Any], width: int, paint: Paint) -> list[str]:
+def _coverage_lines(row: Mapping[str, Any], width: int, paint: Paint) -> list[str]:
+    """Format an expectation's coverage and caveats as dimmed, indented lines."""
     texts = filter(None, [coverage_text(row), *(f"note: {text}" for text in row.get("caveats", ()))])
     return [paint(f"      {part}", "dim") for text in texts for part in wrap(text, width - 6, lines=4)]
 
 
 def _tally(rows: Sequence[Mapping[str, Any]]) -> str:
-    words = [str(r["verdict"]) for r in rows]
-    return ", ".join(f"{words.count(w)} {w}" for w in ("violated", "unknown", "held") if w in words)
+    """Count rows by verdict: ``1 violated, 3 held``."""
+    verdicts = [str(row["verdict"]) for row in rows]
+    return ", ".join(
+        f"{verdicts.count(verdict)} {verdict}"
+        for verdict in ("violated", "unknown", "held")
+        if verdict in verdicts
+    )
 
 
-def _faults(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, paint: Paint) -> list[str]:
+def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, paint: Paint) -> list[str]:
+    """Format the fault table within ``max_lines`` lines, with unverified and unhealed faults first."""
     if not rows:
         return []
-    labels = [clean(fault_label(r)) for r in rows]
-    wide = min(max(len("fault"), *map(len, labels)), width - 55)
-    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
+    labels = [clean(fault_label(row)) for row in rows]
+    label_width = min(max(len("fault"), *map(len, labels)), width - 55)
+    heading = f"  {'fault':<{label_width}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
     order = sorted(
         range(len(rows)),
         key=lambda i: rows[i].get("effective") is True and rows[i].get("healed") is not False,
     )
-    for done, i in enumerate(order):
-        entry = [_fault(rows[i], truncate(labels[i], wide), wide, paint)]
-        if why := _contrary_evidence(rows[i]):
-            entry += [f"      {part}" for part in wrap(why, width - 6)]
-        if len(lines) + len(entry) + (done < len(rows) - 1) > max_lines and done:
-            lines.append(f"  … and {count(len(rows) - done, 'more fault')} (verdict.json)")
+    for shown, i in enumerate(order):
+        entry = [_fault_line(rows[i], truncate(labels[i], label_width), label_width, paint)]
+        if evidence := _contrary_evidence(rows[i]):
+            entry += [f"      {part}" for part in wrap(evidence, width - 6)]
+        if len(lines) + len(entry) + (shown < len(rows) - 1) > max_lines and shown:
+            lines.append(f"  … and {count(len(rows) - shown, 'more fault')} (verdict.json)")
             break
         lines += entry
     return lines
@@ -181,37 +203,43 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, paint
 
 def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, str]]:
     """Return (text, colour) for a fault's verified start and for its verified heal."""
-    spans = row.get("intervals", ())
-    effective = next((s["effective_s"] for s in spans if s.get("effective_s") is not None), None)
-    healed = max((s["healed_s"] for s in spans if s.get("healed_s") is not None), default=None)
-    shown = row.get("effective")
-    force = ("not verified", "yellow")
-    if shown is not None:
-        force = (format_timestamp(effective), "green") if shown else ("DISPROVED", "red")
-    elif not spans:
-        force = ("never began", "yellow")
+    intervals = row.get("intervals", ())
+    effective_s = next(
+        (interval["effective_s"] for interval in intervals if interval.get("effective_s") is not None), None
+    )
+    healed_s = max(
+        (interval["healed_s"] for interval in intervals if interval.get("healed_s") is not None), default=None
+    )
+    is_effective = row.get("effective")
+    effect_cell = ("not verified", "yellow")
+    if is_effective is not None:
+        effect_cell = (format_timestamp(effective_s), "green") if is_effective else ("DISPROVED", "red")
+    elif not intervals:
+        effect_cell = ("never began", "yellow")
     heal_cell = ("not verified", "yellow")
     if row.get("permanent"):
         # The fault is either permanent by design or was undone only when the run ended.
         heal_cell = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
-    if shown is None and not spans:
+    if is_effective is None and not intervals:
         heal_cell = ("–", "dim")
     if row.get("healed") is not None:
-        heal_cell = (format_timestamp(healed), "green") if row["healed"] else ("NOT HEALED", "red")
-    if row.get("kind") in ("activity", "request") and shown is None and spans:
+        heal_cell = (format_timestamp(healed_s), "green") if row["healed"] else ("NOT HEALED", "red")
+    if row.get("kind") in ("activity", "request") and is_effective is None and intervals:
         # An activity's effects are unknown, so its end does not count as a heal.
-        force, heal_cell = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
-    return force, heal_cell
+        effect_cell, heal_cell = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
+    return effect_cell, heal_cell
 
 
-def _fault(row: Mapping[str, Any], label: str, wide: int, paint: Paint) -> str:
-    spans, (force, healed) = row.get("intervals", ()), evidence_cells(row)
-    leaks = [s["leaked_s"] for s in spans if s.get("leaked_s") is not None]
-    hit = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
-    times = f" ×{len(spans)}" if len(spans) > 1 else ""
+def _fault_line(row: Mapping[str, Any], label: str, label_width: int, paint: Paint) -> str:
+    """Format a fault's table row: targets, verified start, verified heal and longest injection lag."""
+    intervals, (effect_cell, heal_cell) = row.get("intervals", ()), evidence_cells(row)
+    lags = [interval["leaked_s"] for interval in intervals if interval.get("leaked_s") is not None]
+    targets = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
+    repeats = f" ×{len(intervals)}" if len(intervals) > 1 else ""
     return (
-        f"  {label:<{wide}}  {hit:>8}  {paint(f'{force[0]:<13}', force[1])} "
-        f"{paint(f'{healed[0] + times:<13}', healed[1])} {format_duration(max(leaks, default=None)):>13}"
+        f"  {label:<{label_width}}  {targets:>8}  {paint(f'{effect_cell[0]:<13}', effect_cell[1])} "
+        f"{paint(f'{heal_cell[0] + repeats:<13}', heal_cell[1])} "
+        f"{format_duration(max(lags, default=None)):>13}"
     )
 
 
@@ -238,27 +266,29 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
     """Format a node group's recovery: seconds, or a mapping with ``median_s`` and ``max_s``."""
     if isinstance(value, Mapping):
         parts = [
-            f"{key.removesuffix('_s')} {format_duration(v)}"
-            for key, v in value.items()
-            if key.endswith("_s") and isinstance(v, int | float)
+            f"{key.removesuffix('_s')} {format_duration(seconds)}"
+            for key, seconds in value.items()
+            if key.endswith("_s") and isinstance(seconds, int | float)
         ]
-        if never := value.get("not_recovered"):
+        if not_recovered := value.get("not_recovered"):
             state = "not recovered" if failed else "not seen to recover"
-            return " / ".join([f"{clean(names(never, 3))} {state}", *parts])
+            return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
         distinct = {part.split(" ", 1)[1] for part in parts}
         return distinct.pop() if len(distinct) == 1 else " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
 
 
 def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[str]:
+    """Format the end of the summary: recovery, workloads, peer graphs, propagation and output paths."""
     recovery = recovery_by_group(verdict)
     lines = [""]
     groups = {"faulted nodes": recovery["faulted"], "other nodes": recovery["bystanders"]}
     measured = {label: text for label, text in groups.items() if text != "–"}
     if measured:
-        words = ", ".join(f"{label} {text}" for label, text in measured.items())
+        recovery_text = ", ".join(f"{label} {text}" for label, text in measured.items())
         lines += [
-            f"  {part}" for part in wrap(f"recovery: {words}{_resolution(verdict)}", width - 2, lines=2)
+            f"  {part}"
+            for part in wrap(f"recovery: {recovery_text}{_resolution(verdict)}", width - 2, lines=2)
         ]
     loads = list((verdict.get("workload") or {}).items())
     for name, load in loads[:MAX_WORKLOADS]:
@@ -277,28 +307,28 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
             lines.append(f"  … and {count(omitted, noun)} (verdict.json)")
     run = clean(directory)
     lines.append(f"  run: {truncate(run, width - 7)}")
-    more = "  files: report.html, verdict.json, journal.jsonl, logs/"
-    lines.append(paint(truncate(more, width), "dim"))
+    files = "  files: report.html, verdict.json, journal.jsonl, logs/"
+    lines.append(paint(truncate(files, width), "dim"))
     lines.append(paint(NEXT_STEPS + run, "dim"))
     return lines
 
 
 def _resolution(verdict: Verdict) -> str:
     """Format the resolution of recovery times, and the time since the planned end if it differs."""
-    every = verdict.get("sampled_s")
-    if every is None:
+    sampled_s = verdict.get("sampled_s")
+    if sampled_s is None:
         return ""
     slowest = max(
         (
-            e
-            for e in verdict["expectations"]
-            if e.get("since_planned_s") is not None and e.get("recovery_s") is not None
+            expectation
+            for expectation in verdict["expectations"]
+            if expectation.get("since_planned_s") is not None and expectation.get("recovery_s") is not None
         ),
-        key=lambda e: float(e["since_planned_s"]),
+        key=lambda expectation: float(expectation["since_planned_s"]),
         default=None,
     )
-    text = f" (±{format_duration(every)})"
-    if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > every:
+    text = f" (±{format_duration(sampled_s)})"
+    if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > sampled_s:
         text += f"; {format_duration(slowest['since_planned_s'])} after the planned end"
     return text
 
@@ -308,13 +338,16 @@ def one_line(verdict: Verdict, directory: str, paint: Paint) -> str:
 
     A run that did not hold also gets its first reason.
     """
-    word = str(verdict["verdict"]).upper()
+    outcome = str(verdict["verdict"]).upper()
     name = clean(verdict.get("scenario", {}).get("name", ""))
     slowest = slowest_recovery(verdict)
     recovered = "" if slowest is None else f", recovered after {format_duration(slowest)}"
-    why = "" if word == "HELD" or not verdict.get("reasons") else f": {clean(verdict['reasons'][0])}"
-    why += "".join(f"; {text}" for text in incident_lines(verdict)[:2])
-    return f"{name}: {paint.verdict(word)}{why} (seed {verdict.get('seed')}{recovered}; {clean(directory)})"
+    detail = "" if outcome == "HELD" or not verdict.get("reasons") else f": {clean(verdict['reasons'][0])}"
+    detail += "".join(f"; {text}" for text in incident_lines(verdict)[:2])
+    return (
+        f"{name}: {paint.verdict(outcome)}{detail} "
+        f"(seed {verdict.get('seed')}{recovered}; {clean(directory)})"
+    )
 
 
 def runs_table(
@@ -326,45 +359,54 @@ def runs_table(
     and reason.
     """
     paint = paint or Paint()
-    wide = min(max(len("run"), *(len(clean(v[0])) for v in verdicts)), 36)
-    lines = [paint(f"  {'run':<{wide}}  {'verdict':<12}  {'recovered':>10}  {'seed':>10}  exit", "dim")]
+    label_width = min(max(len("run"), *(len(clean(item[0])) for item in verdicts)), 36)
+    lines = [
+        paint(f"  {'run':<{label_width}}  {'verdict':<12}  {'recovered':>10}  {'seed':>10}  exit", "dim")
+    ]
     for label, verdict, code, message in verdicts:
         result = str(verdict["verdict"]) if verdict else "no verdict"
         slowest = format_duration(slowest_recovery(verdict)) if verdict else "–"
         seed = verdict.get("seed") if verdict else None
-        mark = paint.verdict(result) + " " * (12 - len(result))
+        verdict_cell = paint.verdict(result) + " " * (12 - len(result))
         seed_text = "–" if seed is None else str(seed)
         lines.append(
-            f"  {truncate(clean(label), wide):<{wide}}  {mark}  {slowest:>10}  {seed_text:>10}  {code:>4}"
+            f"  {truncate(clean(label), label_width):<{label_width}}  "
+            f"{verdict_cell}  {slowest:>10}  {seed_text:>10}  {code:>4}"
         )
         if code and (reason := _first_reason(verdict, message)):
             prefix = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
             lines += [f"      {part}" for part in wrap(f"{prefix}{reason}", 74)]
         for text in incident_lines(verdict or {}):
             lines += [f"      {part}" for part in wrap(f"warning: {text}", 74)]
-    lines += ["", "  " + counts([v[1] for v in verdicts])]
+    lines += ["", "  " + counts([item[1] for item in verdicts])]
     return "\n".join(lines) + "\n"
 
 
 def counts(verdicts: Sequence[Verdict | None]) -> str:
     """Format the verdict counts (``4 runs: 3 held, 1 violated``) and recovery statistics."""
-    words = [v["verdict"] if v else "without a verdict" for v in verdicts]
+    outcomes = [verdict["verdict"] if verdict else "without a verdict" for verdict in verdicts]
     tally = [
-        f"{words.count(w)} {w}"
-        for w in ("held", "violated", "inconclusive", "without a verdict")
-        if w in words
+        f"{outcomes.count(outcome)} {outcome}"
+        for outcome in ("held", "violated", "inconclusive", "without a verdict")
+        if outcome in outcomes
     ]
     text = f"{count(len(verdicts), 'run')}: {', '.join(tally)}"
-    times = [t for v in verdicts if v and (t := slowest_recovery(v)) is not None]
+    times = [
+        seconds for verdict in verdicts if verdict and (seconds := slowest_recovery(verdict)) is not None
+    ]
     if times:
-        three = [format_duration(t) for t in (min(times), statistics.median(times), max(times))]
-        text += f"\n  recovered after {' / '.join(three)} (min / median / max)"
+        figures = [format_duration(seconds) for seconds in (min(times), statistics.median(times), max(times))]
+        text += f"\n  recovered after {' / '.join(figures)} (min / median / max)"
     return text
 
 
 def slowest_recovery(verdict: Verdict) -> float | None:
     """Return the longest recovery of the ``after`` expectations in seconds; None unless all recovered."""
-    times = [e.get("recovery_s") for e in verdict["expectations"] if e.get("phase") == "after"]
+    times = [
+        expectation.get("recovery_s")
+        for expectation in verdict["expectations"]
+        if expectation.get("phase") == "after"
+    ]
     return None if None in times else max(times, default=None)
 
 

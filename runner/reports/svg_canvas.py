@@ -25,15 +25,15 @@ _DARK = {
 }  # fmt: skip
 
 
-def _colours(of: Mapping[str, str]) -> str:
+def _colours(palette: Mapping[str, str]) -> str:
     """Return the CSS rules for a palette."""
     filled = ("soft", "fault", "force", "held", "violated", "unknown", "ground")
-    rules = [f"text{{fill:{of['ink']}}}", *(f".{kind}{{fill:{of[kind]}}}" for kind in filled)]
-    rules += [f".inconclusive{{fill:{of['unknown']}}}", f".band{{fill:{of['curve']}}}"]
+    rules = [f"text{{fill:{palette['ink']}}}", *(f".{kind}{{fill:{palette[kind]}}}" for kind in filled)]
+    rules += [f".inconclusive{{fill:{palette['unknown']}}}", f".band{{fill:{palette['curve']}}}"]
     rules += [
-        f".line{{stroke:{of['line']}}}",
-        f".zero{{stroke:{of['soft']}}}",
-        f".curve{{stroke:{of['curve']}}}",
+        f".line{{stroke:{palette['line']}}}",
+        f".zero{{stroke:{palette['soft']}}}",
+        f".curve{{stroke:{palette['curve']}}}",
     ]
     return "".join(rules)
 
@@ -57,24 +57,25 @@ class Canvas:
 
     def x(self, at_s: float) -> float:
         """Return the x coordinate of a time, clamped to the plot area."""
-        share = (at_s - self.start_s) / max(self.end_s - self.start_s, 1e-9)
-        return LEFT + min(max(share, 0.0), 1.0) * (WIDTH - LEFT - RIGHT)
+        fraction = (at_s - self.start_s) / max(self.end_s - self.start_s, 1e-9)
+        return LEFT + min(max(fraction, 0.0), 1.0) * (WIDTH - LEFT - RIGHT)
 
     def text(self, x: float, y: float, words: str, kind: str = "", anchor: str = "start") -> None:
-        """Draw escaped text at a point."""
-        tail = f' class="{kind}"' if kind else ""
+        """Draw the text ``words`` at a point, escaped. ``kind`` gives its CSS classes."""
+        class_attribute = f' class="{kind}"' if kind else ""
         self.parts.append(
-            f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}"{tail}>{escape_svg(words)}</text>'
+            f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}"{class_attribute}>'
+            f"{escape_svg(words)}</text>"
         )
 
     def bar(self, start_s: float, end_s: float, y: float, height: float, kind: str, title: str = "") -> None:
         """Draw a bar between two times, at least 1.5 px wide, with ``title`` as its tooltip."""
         left = self.x(start_s)
-        wide = max(self.x(end_s) - left, 1.5)
-        inner = f"<title>{escape_svg(title)}</title>" if title else ""
+        width = max(self.x(end_s) - left, 1.5)
+        tooltip = f"<title>{escape_svg(title)}</title>" if title else ""
         self.parts.append(
-            f'<rect x="{left:.1f}" y="{y:.1f}" width="{wide:.1f}" height="{height:g}" rx="2" '
-            f'class="{kind}">{inner}</rect>'
+            f'<rect x="{left:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:g}" rx="2" '
+            f'class="{kind}">{tooltip}</rect>'
         )
 
     def label(self, words: str, y: float) -> None:
@@ -83,22 +84,31 @@ class Canvas:
 
     def annotate(self, at_s: float, y: float, words: str, kind: str) -> None:
         """Draw text to the right of a time, or to its left near the right edge."""
-        late = self.x(at_s) > WIDTH - RIGHT - 8 * len(words)
-        self.text(self.x(at_s) + (-6 if late else 7), y, words, kind, "end" if late else "start")
+        is_near_right_edge = self.x(at_s) > WIDTH - RIGHT - 8 * len(words)
+        self.text(
+            self.x(at_s) + (-6 if is_near_right_edge else 7),
+            y,
+            words,
+            kind,
+            "end" if is_near_right_edge else "start",
+        )
 
     def axis(self) -> None:
         """Draw the time axis, and a dashed vertical line at the steady state."""
         self.y += 8
         span = self.end_s - self.start_s
-        every = next((s for s in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600) if span / s <= 12), 3600)
-        at = 0
-        while at <= self.end_s:
-            x = self.x(at)
+        step_s = next(
+            (candidate for candidate in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600) if span / candidate <= 12),
+            3600,
+        )
+        tick_s = 0
+        while tick_s <= self.end_s:
+            x = self.x(tick_s)
             self.parts.append(
                 f'<line x1="{x:.1f}" x2="{x:.1f}" y1="{self.y:.1f}" y2="{self.y + 4:.1f}" class="line"/>'
             )
-            self.text(x, self.y + 16, f"{at} s", "soft small", "middle")
-            at += every
+            self.text(x, self.y + 16, f"{tick_s} s", "soft small", "middle")
+            tick_s += step_s
         zero = self.x(0)
         self.parts.insert(
             0, f'<line x1="{zero:.1f}" x2="{zero:.1f}" y1="56" y2="{self.y:.1f}" class="zero"/>'

@@ -17,13 +17,14 @@ def wrap(text: str, width: int) -> str:
         if re.match(r"  (- )?(\w+: )?[{\[]", line):
             lines += _wrap_yaml(line, width)
             continue
-        head = re.match(r"( *\S+ {2,})\S|( *)", line)
-        indent = len(head[1] or head[2] or "") if head else 0
-        lead = line[:indent]
+        # The hanging indent is that of a second column after two or more spaces, or else the line's own.
+        prefix = re.match(r"( *\S+ {2,})\S|( *)", line)
+        indent = len(prefix[1] or prefix[2] or "") if prefix else 0
+        first_indent = line[:indent]
         lines += textwrap.wrap(
             line[indent:],
             width,
-            initial_indent=lead,
+            initial_indent=first_indent,
             subsequent_indent=" " * min(indent, width // 2),
             break_on_hyphens=False,
         )
@@ -32,9 +33,9 @@ def wrap(text: str, width: int) -> str:
 
 def _wrap_yaml(line: str, width: int) -> list[str]:
     """Wrap a line of flow-style YAML at commas, with indentation that preserves its meaning."""
-    first, *more = line.split(", ")
+    first, *rest = line.split(", ")
     lines = [first]
-    for part in more:
+    for part in rest:
         if len(lines[-1]) + len(part) + 3 > width:
             lines[-1] += ","
             lines.append(f"      {part}")

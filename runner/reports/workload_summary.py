@@ -29,12 +29,12 @@ def format_availability(load: Mapping[str, Any]) -> str:
     parts = []
     outage, node_outage = load.get("outage"), load.get("node_outage")
     if outage:
-        parts.append(f"outage of all nodes for {_span(outage)}")
+        parts.append(f"outage of all nodes for {_format_outage(outage)}")
     if node_outage:
-        parts.append(f"outage of {clean(node_outage['node'])} for {_span(node_outage)}")
-    seen = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
-    if seen:
-        medians = ", ".join(f"{format_latency(one['p50_ms'])} {phase}" for phase, one in seen)
+        parts.append(f"outage of {clean(node_outage['node'])} for {_format_outage(node_outage)}")
+    latencies = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
+    if latencies:
+        medians = ", ".join(f"{format_latency(latency['p50_ms'])} {phase}" for phase, latency in latencies)
         parts.append(f"p50 latency: {medians} faults")
     return "; ".join(parts)
 
@@ -44,5 +44,5 @@ def format_latency(ms: float) -> str:
     return f"{ms:.1f} ms" if ms < 9.95 else format_duration(ms / 1000)
 
 
-def _span(outage: Mapping[str, Any]) -> str:
+def _format_outage(outage: Mapping[str, Any]) -> str:
     return f"{format_duration(outage['to_s'] - outage['from_s'])} from {outage['from_s']:+.1f} s"

@@ -28,14 +28,22 @@ def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[An
     return [row for match, spread in all_spreads.items() for row in _rows(match, spread, index.start)]
 
 
-def _rows(match: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
+def _rows(pattern: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
+    """Yield a row of ``COLUMNS`` for each message and each node that had to receive it."""
     for message, phase, receivers in spread.messages:
         origin, start = message.first_sighting()
-        columns = round(start - zero, 6), match, message.id, phase, origin
+        message_cells = round(start - zero, 6), pattern, message.id, phase, origin
         observed_ms = round(1000 * (spread.end - start), 3)
         for node in receivers:
             if (sighting := message.sightings.get(node)) is None:
-                yield *columns, node, False, None, observed_ms, None
+                yield *message_cells, node, False, None, observed_ms, None
             else:
                 is_stamped = None not in (sighting.stamp, message.sightings[origin].stamp)
-                yield *columns, node, True, round(1000 * (sighting.t - start), 3), observed_ms, is_stamped
+                yield (
+                    *message_cells,
+                    node,
+                    True,
+                    round(1000 * (sighting.t - start), 3),
+                    observed_ms,
+                    is_stamped,
+                )

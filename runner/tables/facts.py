@@ -54,16 +54,17 @@ class _States:
         self.current = dict.fromkeys(nodes, 0)
 
     def apply(self, sample: Event) -> None:
+        """Move each node in a sample to its new state. Nodes with the same transition share one state."""
         current, is_keyframe = self.current, bool(sample.get("key"))
-        known: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
+        codes_by_transition: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
         for node, entry in (sample.get("nodes") or {}).items():
-            if (before := current.get(node)) is None:
+            if (previous_code := current.get(node)) is None:
                 continue
-            code = known.get(transition := (before, id(entry)))
+            code = codes_by_transition.get(transition := (previous_code, id(entry)))
             if code is None:
-                code = known[transition] = len(self.facts)
-                self.facts.append(facts_after(self.facts[before], entry, key=is_keyframe))
-                self.responds.append(entry.get("answers", self.responds[before]))
+                code = codes_by_transition[transition] = len(self.facts)
+                self.facts.append(facts_after(self.facts[previous_code], entry, key=is_keyframe))
+                self.responds.append(entry.get("answers", self.responds[previous_code]))
             current[node] = code
 
 
@@ -88,7 +89,9 @@ def fact_table(
             states = _States(nodes or names)
     table.nodes = list(states.current)
     table.times_s = [round(t - zero, 3) for t in table.times_s]
-    reported = [state if up else {} for state, up in zip(states.facts, states.responds, strict=True)]
+    reported = [
+        state if responds else {} for state, responds in zip(states.facts, states.responds, strict=True)
+    ]
     owner = "the selection of nodes" if nodes else "the run"
     table.states = {RESPONDS: states.responds, **_columns(reported, facts, owner)}
     return table
@@ -97,7 +100,9 @@ def fact_table(
 def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: str) -> dict[str, list[Any]]:
     """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``."""
     names = sorted(
-        n for n in set[str]().union(*states) if not is_peer_fact(n) and not n.startswith(ERROR_PREFIX)
+        fact
+        for fact in set[str]().union(*states)
+        if not is_peer_fact(fact) and not fact.startswith(ERROR_PREFIX)
     )
     derived = {"height": "head"} if "head" in names and "height" not in names else {}  # as in predicates
     require_known("fact", selected, [*names, *derived], owner)
@@ -110,6 +115,6 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         if any(values) and all(value is None or is_point(value) for value in values):
             columns[column] = [value and value[0] for value in values]
             if name not in derived:
-                hashes = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
-                columns[hashes] = [value and value[1] for value in values]
+                hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
+                columns[hash_column] = [value and value[1] for value in values]
     return columns

@@ -22,21 +22,27 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
     """
     index, _ = index_of(journal)
     until = index.closed if at is None else run_time(index, at)
-    history, found, kinds = History(index, frozenset()), None, set(OBSERVED_GRAPHS)
+    history, last_observed, kinds = History(index, frozenset()), None, set(OBSERVED_GRAPHS)
     for event in journal:
         if event["event"] == "sample" and event["t"] > until:
             break
         for snapshot in history.feed(event):
             kinds.update(snapshot.reported)
             if _edges(snapshot, kind) is not None:
-                found = snapshot
+                last_observed = snapshot
     require_known("graph", [kind], sorted(kinds))
-    if found is None or (at is not None and until - found.t > max(GAP * index.every(), MIN_GAP_S)):
-        last = f"; it was last observed at {found.t - index.start:.1f}s" if found else " or before"
+    if last_observed is None or (
+        at is not None and until - last_observed.t > max(GAP * index.every(), MIN_GAP_S)
+    ):
+        last = (
+            f"; it was last observed at {last_observed.t - index.start:.1f}s"
+            if last_observed
+            else " or before"
+        )
         raise SelectionError(f"the graph '{kind}' was not observed at {until - index.start:.1f}s{last}")
-    graph: nx.Graph[str] = nx.Graph(name=kind, time_s=round(found.t - index.start, 3))
+    graph: nx.Graph[str] = nx.Graph(name=kind, time_s=round(last_observed.t - index.start, 3))
     for node in index.nodes:
-        view = found.nodes[node.name]
+        view = last_observed.nodes[node.name]
         graph.add_node(
             node.name,
             group=node.group,
@@ -45,7 +51,7 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
             helper=node.helper,
             status=view.status,
         )
-    graph.add_edges_from(_edges(found, kind) or ())
+    graph.add_edges_from(_edges(last_observed, kind) or ())
     return graph
 
 
@@ -62,6 +68,7 @@ def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:
 
 
 def _mutually_reachable(snapshot: Snapshot) -> Iterable[tuple[str, str]]:
+    """Yield the pairs of nodes that reach each other in both directions."""
     blocks, cut = snapshot.reach or ((), ())
     for i, block in enumerate(blocks):
         for j in range(i, len(blocks)):

@@ -19,6 +19,7 @@ def request_rows(index: JournalIndex) -> list[tuple[Any, ...]]:
 
 
 def _rows(load: WorkloadHistory, zero: float) -> Iterator[tuple[Any, ...]]:
+    """Yield a row of ``COLUMNS`` for each request. ``lost`` is None unless it is known."""
     missing, is_complete = confirmed_losses(load)
     lost, pending = union(missing.lost), union(missing.coming)
     for stream in load.streams.values():

@@ -39,13 +39,20 @@ def run_time(index: JournalIndex, at: str | float) -> float:
 
 
 def _anchor(index: JournalIndex, time_spec: Moment) -> float:
+    """Return the run-clock time from which a time counts: the steady state, or a step's start or end."""
     if time_spec.anchor == "steady":
         return index.start
     if time_spec.anchor not in ("start", "end"):
         raise SelectionError(f"invalid time '{time_spec}' for a stored run: {TIME_FORMS}")
     occurrences = index.occurrences.values()
-    require_known("step", [time_spec.name], dict.fromkeys(n for o in occurrences for n in (o.step, o.name)))
-    named = [o for o in occurrences if time_spec.name in (o.step, o.name)]
+    require_known(
+        "step",
+        [time_spec.name],
+        dict.fromkeys(name for occurrence in occurrences for name in (occurrence.step, occurrence.name)),
+    )
+    matching = [
+        occurrence for occurrence in occurrences if time_spec.name in (occurrence.step, occurrence.name)
+    ]
     if time_spec.anchor == "start":
-        return min(o.start for o in named)
-    return max(index.healing if o.end is None else o.end for o in named)
+        return min(occurrence.start for occurrence in matching)
+    return max(index.healing if occurrence.end is None else occurrence.end for occurrence in matching)

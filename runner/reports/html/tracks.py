@@ -18,7 +18,8 @@ class Track:
     label: str
     kind: Literal["state", "chain", "number", "text"]
     unit: str = ""
-    _latest: dict[str, Value] = field(default_factory=dict)
+    _now: dict[str, Value] = field(default_factory=dict)
+    """Node → its latest value."""
     _changes: dict[str, list[Any]] = field(default_factory=dict)
 
     @property
@@ -32,7 +33,7 @@ class Track:
 
     def record_all(self, at: int, values: Mapping[str, Value]) -> None:
         """Record the values of several nodes at the sample index ``at``, storing only the changes."""
-        latest, changes_by_node = self._latest, self._changes
+        latest, changes_by_node = self._now, self._changes
         if values == latest:
             return
         for node, value in values.items():
@@ -50,7 +51,7 @@ class Track:
 
     def latest(self, node: str) -> Value:
         """Return the node's latest value."""
-        return self._latest.get(node)
+        return self._now.get(node)
 
     def encoded(self, nodes: Sequence[str]) -> dict[str, Any]:
         """Encode the track for ``page.js`` as distinct rows plus each node's row index.

@@ -65,8 +65,12 @@ class Violation:
 
     def causes_of(self, leaf: Is | Named) -> list[Cause]:
         """Return the causes that concern one of the expectation's conditions; none if it held."""
-        own = subject(leaf)
-        return [one for one in self.causes if Cause(one.condition, one.fact, one.pattern) == own]
+        leaf_subject = subject(leaf)
+        return [
+            cause
+            for cause in self.causes
+            if Cause(cause.condition, cause.fact, cause.pattern) == leaf_subject
+        ]
 
     def rank(self, leaf: Is | Named) -> int:
         """Return a sort key that puts the conditions that failed first."""
@@ -78,13 +82,13 @@ class Violation:
         for node, deviation in self.nodes.items():
             groups.setdefault(deviation, []).append(node)
         rows = [(format_names(nodes), deviation) for deviation, nodes in groups.items()]
-        rest = [node for nodes in list(groups.values())[MAX_NODE_GROUPS:] for node in nodes]
-        return rows[:MAX_NODE_GROUPS] + ([(format_names(rest), "also failed")] if rest else [])
+        other_nodes = [node for nodes in list(groups.values())[MAX_NODE_GROUPS:] for node in nodes]
+        return rows[:MAX_NODE_GROUPS] + ([(format_names(other_nodes), "also failed")] if other_nodes else [])
 
 
 def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
     """Return the facts that the violated expectations examine."""
-    facts = (one.fact for row in _violated(verdict) for one in subjects(scenario, row))
+    facts = (cause.fact for row in _violated(verdict) for cause in subjects(scenario, row))
     return list(dict.fromkeys(filter(None, facts)))
 
 
@@ -93,7 +97,7 @@ def _violated(verdict: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def _causes(row: Mapping[str, Any]) -> list[Cause]:
-    return [Cause.from_json(one) for one in row.get("causes", ())]
+    return [Cause.from_json(cause) for cause in row.get("causes", ())]
 
 
 def subjects(scenario: Scenario, row: Mapping[str, Any]) -> list[Cause]:
@@ -103,8 +107,15 @@ def subjects(scenario: Scenario, row: Mapping[str, Any]) -> list[Cause]:
 
 def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is | Named, bool]]:
     """Yield the conditions behind a row of the verdict, and whether each is negated."""
-    named = [e for e in scenario.expect if row["name"].startswith(e.name) and e.phase == row["phase"]]
-    for part in conjuncts(max(named, key=lambda e: len(e.name)).that) if named else ():
+    # A row's name may extend its expectation's name, so the longest matching name is the right one.
+    candidates = [
+        expectation
+        for expectation in scenario.expect
+        if row["name"].startswith(expectation.name) and expectation.phase == row["phase"]
+    ]
+    for part in (
+        conjuncts(max(candidates, key=lambda expectation: len(expectation.name)).that) if candidates else ()
+    ):
         yield from ((leaf, isinstance(part, Not)) for leaf in leaves(part))
 
 
@@ -123,23 +134,31 @@ class Explainer:
 
     def violations(self, scale: Scale) -> list[Violation]:
         """Return the earliest violations, in order of time."""
-        found = [self._explain(row, scale) for row in _violated(self.verdict)]
-        return sorted(found, key=lambda violation: violation.at_s)[:MAX_VIOLATIONS]
+        violations = [self._explain(row, scale) for row in _violated(self.verdict)]
+        return sorted(violations, key=lambda violation: violation.at_s)[:MAX_VIOLATIONS]
 
     def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
+        """Build the violation for a row of the verdict, with the charts of its failed conditions first."""
         start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
-        nodes = {n: r["reason"] for n, r in (row.get("nodes") or {}).items() if r["verdict"] == "violated"}
+        nodes = {
+            node: result["reason"]
+            for node, result in (row.get("nodes") or {}).items()
+            if result["verdict"] == "violated"
+        }
         conditions = list(_conditions(self.scenario, row))
         causes = _causes(row)
         at_s = failure_time(row, max(start, end))
-        found = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
-        for leaf, negated in sorted(conditions, key=lambda condition: found.rank(condition[0])):
-            found.charts += self._charts(leaf, negated, found, start)
-        is_unavailable = any(c.kind == "unresponsive" or c.condition in _AVAILABILITY for c in causes)
-        found.charts.insert(0 if is_unavailable else len(found.charts), Chart("state"))
-        return found
+        violation = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
+        for leaf, negated in sorted(conditions, key=lambda condition: violation.rank(condition[0])):
+            violation.charts += self._charts(leaf, negated, violation, start)
+        is_unavailable = any(
+            cause.kind == "unresponsive" or cause.condition in _AVAILABILITY for cause in causes
+        )
+        violation.charts.insert(0 if is_unavailable else len(violation.charts), Chart("state"))
+        return violation
 
-    def _charts(self, leaf: Is | Named, negated: bool, found: Violation, start: float) -> list[Chart]:
+    def _charts(self, leaf: Is | Named, negated: bool, violation: Violation, start: float) -> list[Chart]:
+        """Return the charts that show one condition of a violated expectation."""
         fact, prefix = subject(leaf).fact, "not " if negated else ""
         track = "height" if fact == "head" else fact
         if isinstance(leaf, Is):
@@ -152,64 +171,74 @@ class Explainer:
         predicate = leaf.predicate
         if predicate.uses_workload:
             check = cast("WorkloadPredicate", predicate)
-            return list(self._workload_charts(check, found, found.causes_of(leaf)))
+            return list(self._workload_charts(check, violation, violation.causes_of(leaf)))
         if predicate.report_chart == "log":
-            return [self._log_chart(subject(leaf).pattern, negated, found, start)]
+            return [self._log_chart(subject(leaf).pattern, negated, violation, start)]
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
         if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
         lag = predicate.charted_lag(of_blocks=fact in self.blocks)
-        forked = any(cause.kind == "fork" for cause in found.causes_of(leaf))
+        forked = any(cause.kind == "fork" for cause in violation.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
         return [*hashes, Chart(track, expected, lag=lag)] if fact else []
 
     def _limit(self, bound: Bound) -> float | None:
+        """Return a bound's value as a number for the chart, or None if it is not a finite number."""
         if isinstance(bound.value, Duration):
             return bound.value.seconds(self.scenario.network.units)
         return bound.value if isinstance(bound.value, int | float) and abs(bound.value) < inf else None
 
     @property
     def _run_times(self) -> list[float]:
+        """The sample times on the run's clock."""
         return [self.index.start + t for t in self.times]
 
-    def _log_chart(self, pattern: str, negated: bool, found: Violation, start: float) -> Chart:
+    def _log_chart(self, pattern: str, negated: bool, violation: Violation, start: float) -> Chart:
+        """Chart each node's count of matching log lines. For a forbidden pattern, note the first matches."""
         since, key = self.index.start + start, f"log:{start}:{pattern}"
-        lines = {n.name: list(self.index.logs.lines(n.name, pattern, since, inf)) for n in self.index.nodes}
-        times = {node: [line.end for line in own] for node, own in lines.items()}
+        lines = {
+            info.name: list(self.index.logs.lines(info.name, pattern, since, inf))
+            for info in self.index.nodes
+        }
+        times = {node: [line.end for line in node_lines] for node, node_lines in lines.items()}
         self.tracks[key] = count_track(key, f"Log entries with '{pattern}'", times, self._run_times)
         if negated:
             matches = [
-                (node, printable(line.text)) for node in found.nodes for line in lines.get(node, [])[:1]
+                (node, printable(line.text)) for node in violation.nodes for line in lines.get(node, [])[:1]
             ]
-            found.matches.update(matches[:MAX_NODE_GROUPS])
+            violation.matches.update(matches[:MAX_NODE_GROUPS])
         return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
 
     def _workload_charts(
-        self, predicate: WorkloadPredicate, found: Violation, causes: Sequence[Cause]
+        self, predicate: WorkloadPredicate, violation: Violation, causes: Sequence[Cause]
     ) -> Iterator[Chart]:
+        """Yield a chart per workload, and add the affected nodes and first request to the violation."""
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
         if predicate.registers and (history := unordered_operations(self.index, causes)):
-            found.request, found.at_s = history, max(0.0, history["steps"][-1][0])
+            violation.request, violation.at_s = history, max(0.0, history["steps"][-1][0])
         for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
             key = f"{kind or 'acknowledged'}:{load.name}"
-            requests = {cause.key for cause in causes if cause.workload in ("", load.name)}
+            request_keys = {cause.key for cause in causes if cause.workload in ("", load.name)}
             if kind is None:
                 if key not in self.tracks:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
-            elif requests and (affected := Anomalies(load, kind).by_node()):
+            elif request_keys and (affected := Anomalies(load, kind).by_node()):
                 counts = {
-                    n: affected.get(n, []) for n in (*load.running_readers, *load.reads.readers, *affected)
+                    reader: affected.get(reader, [])
+                    for reader in (*load.running_readers, *load.reads.readers, *affected)
                 }
                 label = f"{LABELS[kind]} by time sent ({load.name})"
                 self.tracks[key] = count_track(key, label, counts, self._run_times)
                 for node, times in affected.items():
-                    found.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
+                    violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
                 histories = Anomalies(load, kind).histories(faults, self.index.start)
-                found.request = next((h for h in histories if h["key"] in requests), histories[0])
+                violation.request = next(
+                    (candidate for candidate in histories if candidate["key"] in request_keys), histories[0]
+                )
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
-                    sent = min(times[0] for times in affected.values()) - self.index.start
-                    found.at_s = min(found.at_s, max(sent, first_fault_s(self.verdict)))
+                    first_sent = min(times[0] for times in affected.values()) - self.index.start
+                    violation.at_s = min(violation.at_s, max(first_sent, first_fault_s(self.verdict)))
                 yield Chart(key, "none", 0)
 
 
@@ -222,4 +251,8 @@ def first_fault_s(verdict: Mapping[str, Any]) -> float:
 def conflict_heights(verdict: Mapping[str, Any], facts: Sequence[str]) -> dict[str, int]:
     """Return the height at which the verdict reports different hashes, for each of these facts."""
     causes = [cause for row in _violated(verdict) for cause in _causes(row) if cause.fact in facts]
-    return {one.fact: one.height for one in reversed(causes) if one.kind == "fork" and one.height is not None}
+    return {
+        fork_cause.fact: fork_cause.height
+        for fork_cause in reversed(causes)
+        if fork_cause.kind == "fork" and fork_cause.height is not None
+    }

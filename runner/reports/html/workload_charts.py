@@ -22,53 +22,59 @@ MAX_REASONS = 6
 
 def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Scale) -> list[dict[str, Any]]:
     """Return SVG paths and axis labels for each workload's chart, ``COLUMNS`` by ``HEIGHT`` in size."""
-    wide = (scale.end_s - scale.start_s) / COLUMNS
-    edges = [zero + scale.start_s + i * wide for i in range(COLUMNS + 1)]
+    column_s = (scale.end_s - scale.start_s) / COLUMNS
+    edges = [zero + scale.start_s + i * column_s for i in range(COLUMNS + 1)]
     return [_lane(load, edges) for load in loads.values()]
 
 
 def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
+    """Return one workload's chart, given the times of the column edges on the run's clock."""
     # Whole request intervals, so that a steady rate is drawn as a steady line.
     width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
     counts = [
-        tally((s, max(b - width_s, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
-        for b in edges[1:]
+        tally(
+            (stream, max(column_end - width_s, stream.first), min(column_end, stream.due(stream.sent)))
+            for stream in load.streams.values()
+        )
+        for column_end in edges[1:]
     ]
     offered = max(len(load.streams), 1) / load.every
-    p50, p95 = ([c.quantile_ms(q) for c in counts] for q in (0.5, 0.95))
+    p50, p95 = ([tallied.quantile_ms(quantile) for tallied in counts] for quantile in (0.5, 0.95))
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
     low = min(latencies, default=1.0)
     high = max([*latencies, low * MIN_RANGE])
-    refused = [c.refused / max(c.due, 1) for c in counts]
-    unacked = [(c.due - c.acknowledged) / max(c.due, 1) for c in counts]
+    refused = [tallied.refused / max(tallied.due, 1) for tallied in counts]
+    unacked = [(tallied.due - tallied.acknowledged) / max(tallied.due, 1) for tallied in counts]
     zeros = [0.0] * COLUMNS
     return {
         "name": load.name,
         "offered": f"{round(offered, 2):g}/s",
-        "throughput": _area(zeros, [c.acknowledged / width_s / offered for c in counts]),
+        "throughput": _area(zeros, [tallied.acknowledged / width_s / offered for tallied in counts]),
         "low": format_latency(low),
         "high": format_latency(high),
-        "half": _line(_scaled(p50, low, high)),
-        "most": _area(_scaled(p50, low, high), _scaled(p95, low, high)),
+        "half": _line(_log_scaled(p50, low, high)),
+        "most": _area(_log_scaled(p50, low, high), _log_scaled(p95, low, high)),
         "refused": _area(zeros, refused),
         "unknown": _area(refused, unacked),
     }
 
 
-def _scaled(values: Sequence[float | None], low: float, high: float) -> list[float | None]:
+def _log_scaled(values: Sequence[float | None], low: float, high: float) -> list[float | None]:
+    """Map latencies from ``low`` to ``high`` onto 0 to 1 on a logarithmic scale; None stays None."""
     return [None if ms is None else log(ms / low) / log(high / low) for ms in values]
 
 
-def _y(share: float) -> str:
-    return f"{HEIGHT - EDGE - share * (HEIGHT - 2 * EDGE):.1f}"
+def _y(fraction: float) -> str:
+    """Return the SVG y coordinate for a fraction of the chart's height."""
+    return f"{HEIGHT - EDGE - fraction * (HEIGHT - 2 * EDGE):.1f}"
 
 
 def _line(values: Sequence[float | None]) -> str:
     """Return the SVG path of a step line, with gaps for missing values."""
     segments = []
-    for known, columns in groupby(enumerate(values), key=lambda one: one[1] is not None):
-        if known:
-            steps = [f"{i} {_y(v or 0.0)}H{i + 1}" for i, v in columns]
+    for has_values, columns in groupby(enumerate(values), key=lambda column: column[1] is not None):
+        if has_values:
+            steps = [f"{i} {_y(value or 0.0)}H{i + 1}" for i, value in columns]
             segments.append("M" + "L".join(steps))
     return "".join(segments)
 
@@ -76,9 +82,9 @@ def _line(values: Sequence[float | None]) -> str:
 def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:
     """Return an SVG path that fills each column between two values."""
     bars = (
-        f"M{i} {_y(a)}H{i + 1}V{_y(b)}H{i}Z"
-        for i, (a, b) in enumerate(zip(below, above, strict=True))
-        if a is not None and b is not None and b > a
+        f"M{i} {_y(low)}H{i + 1}V{_y(high)}H{i}Z"
+        for i, (low, high) in enumerate(zip(below, above, strict=True))
+        if low is not None and high is not None and high > low
     )
     return "".join(bars)
 
@@ -88,10 +94,11 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     reasons = list((load.get("whys") or {}).items())
     latency = load.get("latency") or {}
     outages = [
-        f"outage of {o['node'] or 'all nodes'} for {format_duration(o['to_s'] - o['from_s'])} from"
-        f" {format_timestamp(o['from_s'])}"
-        for o in (load.get("outage"), load.get("node_outage"))
-        if o
+        f"outage of {outage['node'] or 'all nodes'} "
+        f"for {format_duration(outage['to_s'] - outage['from_s'])} from"
+        f" {format_timestamp(outage['from_s'])}"
+        for outage in (load.get("outage"), load.get("node_outage"))
+        if outage
     ]
     return {
         "name": name,
@@ -106,6 +113,6 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
             if phase in latency
         ],
         "outages": outages,
-        "whys": [f"{n} × {reason}" for reason, n in reasons[:MAX_REASONS]],
+        "whys": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }
