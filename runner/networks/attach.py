@@ -53,7 +53,7 @@ class AttachDriver(FoundDriver):
         described = super()._described(node)
         if described["find"].keys().isdisjoint(("unit", "container")):
             return described
-        return {k: v for k, v in described.items() if k not in ("run", "env", "cwd")}
+        return {key: value for key, value in described.items() if key not in ("run", "env", "cwd")}
 
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         """Return a node's ``find`` selector (method → value), with its variables expanded."""

@@ -53,6 +53,7 @@ def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) 
 
 
 def _describe_capabilities(capabilities: Mapping[str, Any]) -> str:
+    """List an agent's available capabilities, and its unavailable ones if there are any."""
     available = sorted(name for name, value in capabilities.items() if value is True)
     missing = sorted(name for name, value in capabilities.items() if value is False)
     return f"available: {', '.join(available) or 'none'}" + (

@@ -205,6 +205,7 @@ def _sleep(seconds: float, meanwhile: Meanwhile = nothing) -> None:
 
 
 def _copy(source: Path, target: Path) -> None:
+    """Copy a file or a directory tree, creating the target's folders. Raises NetworkError."""
     try:
         if source.is_dir():
             shutil.copytree(source, target, dirs_exist_ok=True)

@@ -72,6 +72,7 @@ class Topology(Values):
 
     @model_validator(mode="after")
     def _one_source(self) -> Topology:
+        """Require exactly one source of edges, and only the options that apply to its shape."""
         if sum(source is not None for source in (self.shape, self.file, self.edges)) != 1:
             raise ValueError("a topology needs exactly one of 'shape', 'file' and 'edges'")
         if self.degree is not None and self.shape in (None, "star"):

@@ -55,7 +55,7 @@ def markdown(gate: Mapping[str, Any]) -> str:
     lines += ["", f"| {' | '.join(RULE_HEADING)} |", "|---" * len(RULE_HEADING) + "|"]
     lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
-    lines += [f"| {' | '.join(map(escape_markdown, row(s)))} |" for s in gate["series"]]
+    lines += [f"| {' | '.join(map(escape_markdown, row(series)))} |" for series in gate["series"]]
     footnotes = notes(gate)
     return (
         "\n".join(
@@ -144,6 +144,7 @@ def _slowness(recovery: Mapping[str, Any]) -> float:
 
 
 def _format_recovery(recovery: Mapping[str, Any] | None, key: str) -> str:
+    """Format one of a recovery's times: a dash without a recovery, and "never" for None."""
     if recovery is None:
         return "–"
     return "never" if recovery[key] is None else format_duration(recovery[key])

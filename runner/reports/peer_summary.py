@@ -19,10 +19,8 @@ def format_peer_comparison(graph: str, found: PeerComparison) -> str:
         longest = f"{worst['node']} listed {worst['peer']} for {format_duration(worst['duration_s'])}"
         parts = [f"{count(found['without_traffic_count'], 'listed peer')} without traffic ({longest})"]
     if nodes := found["detection"]:
-        noticed, lost = (
-            sum(stats["noticed"] for stats in nodes.values()),
-            sum(stats["lost"] for stats in nodes.values()),
-        )
+        noticed = sum(stats["noticed"] for stats in nodes.values())
+        lost = sum(stats["lost"] for stats in nodes.values())
         slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
         took_s = nodes[slowest]["max_s"]
         slowest_text = (

@@ -129,6 +129,7 @@ class ProgressReporter:
         return any(step.get("kind") == "churn" and node in step.get("targets", ()) for step in steps)
 
     def _on_progress(self, event: Event) -> list[ProgressLine]:
+        """Print the engine's progress message, and remember what the steady state still awaits."""
         if event.get("awaited"):
             self._awaited, self._quiet_until = str(event["awaited"]), self.scene.now + SETUP_EVERY_S
         return [self._line(str(event.get("text", "")))]
@@ -157,6 +158,7 @@ class ProgressReporter:
         return [] if is_first_call else [self._line(text)]
 
     def _on_steady(self, event: Event) -> list[ProgressLine]:
+        """Announce the steady state, with the block interval if one was measured."""
         interval = (event.get("learnt") or {}).get("interval_s")
         interval_text = f" (a block every {format_duration(interval)})" if interval else ""
         return [self._line(f"steady state: the timeline begins{interval_text}", "good", self.scene.zero)]
@@ -174,9 +176,8 @@ class ProgressReporter:
             for candidate in self.scene.steps.values()
             if _is_near(candidate.get("end"), due) and candidate not in starts
         ]
-        ends = [
-            candidate for candidate in ends if candidate.get("kind") not in ("activity", "request")
-        ]  # these report their own end
+        # Activities and requests report their own end.
+        ends = [candidate for candidate in ends if candidate.get("kind") not in ("activity", "request")]
         at = float(event.get("at") or due)
         lines = [
             self._line(
@@ -351,6 +352,7 @@ class ProgressReporter:
         ]
 
     def _on_trigger(self, event: Event) -> list[ProgressLine]:
+        """Report whether a step's trigger condition was met in time."""
         if event.get("met"):
             return [self._line(f"{event['step']}: its condition is met")]
         return [self._line(f"{event['step']}: its condition was not met in time", "bad")]
@@ -358,6 +360,7 @@ class ProgressReporter:
     # --- nodes ------------------------------------------------------------------------------------
 
     def _on_exited(self, event: Event) -> list[ProgressLine]:
+        """Report a node's unexpected exit. A negative code is the number of the signal that killed it."""
         if event.get("expected"):
             return []
         code = event.get("code")
@@ -372,10 +375,8 @@ class ProgressReporter:
             if answers is False and self.scene.status(node) == "running"
         }
         if self.scene.zero is None:
-            responding, total = (
-                sum(responds is True for responds in self.scene.answers.values()),
-                len(self.scene.names),
-            )
+            responding = sum(responds is True for responds in self.scene.answers.values())
+            total = len(self.scene.names)
             first_silent = next(
                 (
                     node
@@ -421,6 +422,7 @@ class ProgressReporter:
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
+        """Report an unexpected crash, as a warning if it is not certain."""
         if event.get("expected"):
             return []
         crash = Crash.of(event)
@@ -469,6 +471,7 @@ class ProgressReporter:
         return [*lines, self._line("the network is kept running until Ctrl-C or 'seatrial down'", "warn")]
 
     def _on_end(self, event: Event) -> list[ProgressLine]:
+        """Report the end of the trial, as a problem if it ended early for an abnormal reason."""
         reason, detail = event.get("why"), event.get("detail")
         if reason in _EARLY:
             return [self._line(f"the trial is over: {_EARLY[reason]}")]

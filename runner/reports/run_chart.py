@@ -75,19 +75,19 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
     state, series, reach = RunState(), _Series(), None
     for event in all_events:
         state.feed(event)
-        at = state.now - zero
+        time_s = state.now - zero
         if event["event"] in ("sample", "model"):
-            _append_change(series.components, at, state.components())
+            _append_change(series.components, time_s, state.components())
             reach = event.get("reach") or reach
             if reach:
-                _append_change(series.reached, at, _reachable(state, as_reach(reach)))
+                _append_change(series.reached, time_s, _reachable(state, as_reach(reach)))
         if event["event"] == "sample":
             for name, view in event.get("nodes", {}).items():
                 height = (view.get("facts") or {}).get("height")
                 if isinstance(height, int | float):
-                    series.heights.setdefault(name, []).append((at, float(height)))
+                    series.heights.setdefault(name, []).append((time_s, float(height)))
         if event["event"] in ("sample", "heal"):
-            series.end_s = max(series.end_s, at)
+            series.end_s = max(series.end_s, time_s)
     series.components, series.reached = _clip_to_chart(series.components), _clip_to_chart(series.reached)
     series.heights = {name: _clip_to_chart(curve) for name, curve in series.heights.items()}
     return series
@@ -100,20 +100,21 @@ def _reachable(state: RunState, reach: Reach) -> Sequence[frozenset[str]]:
     return reach_components(reach, tuple(state.running()))
 
 
-def _append_change(curve: _Curve, at: float, components: Sequence[object] | None) -> None:
+def _append_change(curve: _Curve, time_s: float, components: Sequence[object] | None) -> None:
     """Append the number of components if it has changed."""
     if components is not None and (not curve or curve[-1][1] != len(components)):
-        curve.append((at, len(components)))
+        curve.append((time_s, len(components)))
 
 
 def _clip_to_chart(curve: _Curve) -> _Curve:
     """Clip a curve to the chart, carrying its last earlier value to the left edge."""
-    before = [value for at, value in curve if at < -BEFORE_S]
-    shown = [(at, value) for at, value in curve if at >= -BEFORE_S]
-    return [(-BEFORE_S, before[-1]), *shown] if before else shown
+    earlier_values = [value for time_s, value in curve if time_s < -BEFORE_S]
+    visible = [(time_s, value) for time_s, value in curve if time_s >= -BEFORE_S]
+    return [(-BEFORE_S, earlier_values[-1]), *visible] if earlier_values else visible
 
 
 def _draw_heading(canvas: Canvas, verdict: Mapping[str, Any]) -> None:
+    """Draw the scenario's name, the verdict and its first reason."""
     outcome = str(verdict.get("verdict", ""))
     canvas.text(16, 26, truncate(_name(verdict), 60), "name")
     canvas.text(WIDTH - RIGHT, 26, outcome.upper(), f"name {_tone(outcome)}", "end")
@@ -191,8 +192,8 @@ def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
             return top + 10 + (PLOT - 18) * (1 - (value - 1) / max(maximum - 1, 1))
 
         points, level = [], steps[0][1]
-        for at, value in steps:
-            points += [(canvas.x(at), y(level)), (canvas.x(at), y(value))]
+        for time_s, value in steps:
+            points += [(canvas.x(time_s), y(level)), (canvas.x(time_s), y(value))]
             level = value
         canvas.text(LEFT - 10, y(1) + 4, "1", "soft small", "end")
         if maximum > 1:
@@ -234,10 +235,10 @@ def _step_line(
 ) -> list[tuple[float, float]]:
     """Convert a curve to the points of a step line."""
     points: list[tuple[float, float]] = []
-    for at, value in curve:
+    for time_s, value in curve:
         if points:
-            points.append((x(at), points[-1][1]))
-        points.append((x(at), y(value)))
+            points.append((x(time_s), points[-1][1]))
+        points.append((x(time_s), y(value)))
     return points
 
 
@@ -245,15 +246,15 @@ def _envelope(
     curves: Mapping[str, Sequence[tuple[float, float]]],
 ) -> tuple[list[tuple[float, float]], list[tuple[float, float]]]:
     """Return the pointwise maximum and minimum of all curves."""
-    changes = sorted((at, name, value) for name, curve in curves.items() for at, value in curve)
+    changes = sorted((time_s, name, value) for name, curve in curves.items() for time_s, value in curve)
     latest: dict[str, float] = {}
     upper: list[tuple[float, float]] = []
     lower: list[tuple[float, float]] = []
-    for i, (at, name, value) in enumerate(changes):
+    for i, (time_s, name, value) in enumerate(changes):
         latest[name] = value
-        if i + 1 == len(changes) or changes[i + 1][0] != at:
-            upper.append((at, max(latest.values())))
-            lower.append((at, min(latest.values())))
+        if i + 1 == len(changes) or changes[i + 1][0] != time_s:
+            upper.append((time_s, max(latest.values())))
+            lower.append((time_s, min(latest.values())))
     return upper, lower
 
 
@@ -283,11 +284,11 @@ def _draw_expectations(
             f"window {tone}",
             f"{row['name']}: {row.get('verdict')}: {row.get('reason')}",
         )
-        recovery, label, at = row.get("recovery_s"), str(row.get("verdict")), start
+        recovery, label, marker_s = row.get("recovery_s"), str(row.get("verdict")), start
         if recovery is not None and row.get("phase") == "after":
-            label, at = f"recovered after {format_duration(recovery)}", start + recovery
-            canvas.bar(at, at, canvas.y + 3, 15, tone)
-        canvas.annotate(at, canvas.y + 14, label, "small")
+            label, marker_s = f"recovered after {format_duration(recovery)}", start + recovery
+            canvas.bar(marker_s, marker_s, canvas.y + 3, 15, tone)
+        canvas.annotate(marker_s, canvas.y + 14, label, "small")
         canvas.y += LANE
     if len(rows) > MAX_EXPECTATIONS:
         canvas.text(

@@ -184,6 +184,7 @@ class RunState:
         return self._components
 
     def _on_run(self, event: Event) -> None:
+        """Read the nodes, helpers and participants from the journal's header."""
         self.run = event
         self.names = tuple(
             node["name"] if isinstance(node, Mapping) else str(node) for node in event.get("nodes", ())
@@ -219,7 +220,7 @@ class RunState:
             self.facts[name] = facts_after(self.facts.get(name, {}), view, key=bool(event.get("key")))
         graph = event.get("graph") or {}
         if graph.get("overlay") is not None:
-            self.overlay = tuple((str(a), str(b)) for a, b in graph["overlay"])
+            self.overlay = tuple((str(node), str(peer)) for node, peer in graph["overlay"])
             self._components = None
 
     def _on_standing(self, event: Event) -> None:

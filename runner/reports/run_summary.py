@@ -51,9 +51,8 @@ def summary(
     paint = paint or Paint()
     header, reasons = _header(verdict, width, paint)
     footer = _footer(verdict, directory, width, paint)
-    path_wraps = (
-        len(NEXT_STEPS + clean(directory)) > width
-    )  # the terminal wraps it; a truncated path is useless
+    # The terminal wraps a long path onto a second line; a truncated path would be useless.
+    path_wraps = len(NEXT_STEPS + clean(directory)) > width
     max_lines = max(height - 1 - len(header) - len(footer) - path_wraps, 8)
     required_lines = len(_expectation_table(verdict["expectations"], reasons, width, 0, paint))
     max_fault_lines = min(

@@ -104,9 +104,8 @@ class Fleet:
         with self._lock:
             hosts = {**self._hosts, name: host}
             order = dict.fromkeys([*self._host_of.values(), *hosts])  # independent of join order
-            self._hosts = {
-                host_name: hosts[host_name] for host_name in order if host_name in hosts
-            }  # copy: other threads iterate
+            # Replace the mapping instead of changing it, because other threads iterate over it.
+            self._hosts = {host_name: hosts[host_name] for host_name in order if host_name in hosts}
             self._samples = None
             if self._clock_thread is None:
                 self._clock_thread = threading.Thread(

@@ -62,13 +62,10 @@ class Heartbeats:
                 sending_since, sending_until = self._sending_intervals.get(
                     event["sender"], (0.0, float("-inf"))
                 )
-                loss_start, has_sending_gap = (
-                    max(sending_since, event["since"]),
-                    sending_since > event["since"],
-                )
-                if (
-                    has_sending_gap and next_events and next_events[0]["since"] <= loss_start + _FIRST_S
-                ):  # the gap explains the loss
+                loss_start = max(sending_since, event["since"])
+                has_sending_gap = sending_since > event["since"]
+                # If heartbeats resumed right after a gap in sending, that gap explains the loss.
+                if has_sending_gap and next_events and next_events[0]["since"] <= loss_start + _FIRST_S:
                     del events[0]
                     continue
                 if sending_until < loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0):

@@ -141,6 +141,7 @@ class AgentLink:
             self._thread.join(timeout=5)
 
     def _send(self, message: Mapping[str, Any]) -> None:
+        """Write a message as one line of JSON. Raises LinkError if the connection is closed."""
         data = json.dumps(message, separators=(",", ":")).encode() + b"\n"
         with self._lock:
             if self.gone or self._write_fd < 0:

@@ -103,8 +103,10 @@ def lab_folder(run: str, directory: Path | None = None) -> Path | None:
 
 def folders() -> list[Path]:
     """List this user's state directories, ignoring entries that Seatrial did not name."""
-    paths = [p for root in roots() if root.is_dir() for p in root.iterdir() if _NAMES.fullmatch(p.name)]
-    return sorted(p for p in paths if p.is_dir() and not p.is_symlink())
+    paths = [
+        path for root in roots() if root.is_dir() for path in root.iterdir() if _NAMES.fullmatch(path.name)
+    ]
+    return sorted(path for path in paths if path.is_dir() and not path.is_symlink())
 
 
 def describe_record(record: Mapping[str, Any]) -> str:
@@ -126,7 +128,7 @@ def describe_owner(holder: Mapping[str, Any]) -> str:
 
 def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
     """Describe the distinct runs that wrote these records."""
-    return tuple(dict.fromkeys(describe_owner(r["of"]) for r in records if r.get("of")))
+    return tuple(dict.fromkeys(describe_owner(record["of"]) for record in records if record.get("of")))
 
 
 def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:

@@ -82,7 +82,10 @@ class Backend(abc.ABC):
     @property
     def env(self) -> dict[str, str]:
         """The expanded ``deploy.env``, and the deployment's name in ``SEATRIAL_DEPLOYMENT``."""
-        return {**{k: self.expand(v) for k, v in self.deploy.env.items()}, "SEATRIAL_DEPLOYMENT": self.name}
+        return {
+            **{key: self.expand(value) for key, value in self.deploy.env.items()},
+            "SEATRIAL_DEPLOYMENT": self.name,
+        }
 
     @abc.abstractmethod
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:

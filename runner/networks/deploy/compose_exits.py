@@ -197,9 +197,8 @@ class ExitRecorder:
         if container_exit.code == 0 and (entry.kind in TASKS or policy not in _ALWAYS):
             self._ledger.succeeded(entry)
             return
-        if (
-            container_exit.container not in self._causes
-        ):  # once, so that a crash loop costs no further requests
+        # The output is fetched only once, so that a crash loop costs no further requests.
+        if container_exit.container not in self._causes:
             self._causes[container_exit.container] = self._output(
                 container_exit.container, container_exit.at_ns
             )

@@ -185,7 +185,9 @@ def host_path(mount: Model) -> Path:
 
 def writable_mounts(service: Model, kind: str) -> list[Model]:
     """Return a service's writable mounts of one type: ``volume`` or ``bind``."""
-    return [m for m in service.get("volumes", ()) if m["type"] == kind and not m.get("read_only")]
+    return [
+        mount for mount in service.get("volumes", ()) if mount["type"] == kind and not mount.get("read_only")
+    ]
 
 
 def containers(model: Model) -> Iterator[Container]:

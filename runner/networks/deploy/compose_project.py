@@ -276,6 +276,7 @@ class ComposeProject:
         ]
 
     def _stop(self, name: str) -> None:
+        """Stop a container at once."""
         # First preempt its restart policy, with SIGKILL: an exit on SIGTERM could look like a crash.
         self._backend.tool(self._engine.command("kill", name))
         self._run_docker_with_retries("stop", "-t", "0", name)

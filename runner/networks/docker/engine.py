@@ -131,9 +131,8 @@ class DockerEngine:
         lines = self.ask("ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}").splitlines()
         ids_by_name: dict[str, str] = {}
         for container_id, names in (line.split(" ", 1) for line in lines):
-            ids_by_name |= {
-                name: container_id for name in names.split(",") if "/" not in name
-            }  # skip --link aliases
+            # Names with a slash are --link aliases.
+            ids_by_name |= {name: container_id for name in names.split(",") if "/" not in name}
         return ids_by_name
 
     def _description(self) -> str:

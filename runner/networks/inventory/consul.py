@@ -38,6 +38,7 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
     def redirect_request(
         self, req: urllib.request.Request, fp: IO[bytes], code: int, msg: str, headers: Message, newurl: str
     ) -> None:
+        """Decline every redirect, so that urllib raises an HTTPError instead of following it."""
         return None
 
 

@@ -70,8 +70,8 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
         if one_way:
             yield "to", block, one_way
         if (i, i) in cut:  # one spec per node: a node among its own targets could not reach itself
-            for k, node in enumerate(block[:-1], 1):
-                yield "both", [node], block[k:]
+            for next_index, node in enumerate(block[:-1], 1):
+                yield "both", [node], block[next_index:]
 
 
 def _endpoints(

@@ -203,6 +203,7 @@ class ContainerFailures:
             self._last_created[owner["uid"]] = max(previous, metadata["creationTimestamp"])
 
     def _group_of(self, pod: pods.Pod) -> Group | None:
+        """Return the group whose selector matches a pod, or None. A Job's pod is never in a group."""
         if pod.workload[0] == "Job":  # charts often give their Jobs the nodes' labels
             return None
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)

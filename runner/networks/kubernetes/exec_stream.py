@@ -171,6 +171,7 @@ class ExecStream:
         _drop_sent(self._to_caller, written)
 
     def _send(self) -> None:
+        """Send the queued frames until the socket would block."""
         with contextlib.suppress(*_WOULD_BLOCK):
             while self._to_server:  # TLS requires retrying a write with the same buffer
                 _drop_sent(self._to_server, self._sock.send(self._to_server[0]))

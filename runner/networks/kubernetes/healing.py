@@ -61,6 +61,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
 
 
 def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
+    """Heal one host. An agent that does not respond is reported as a leftover."""
     try:
         return agents.heal(host)
     except (NetworkError, ValueError, AttributeError) as error:

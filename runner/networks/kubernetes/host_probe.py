@@ -68,6 +68,7 @@ class HostProbes:
         return ""
 
     def _end(self, host: str) -> None:
+        """Abort a host's probe, and close its output pipe."""
         probe, _ = self._probes.pop(host)
         probe.end()
         os.close(probe.read_fd)

@@ -43,9 +43,8 @@ def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[s
     ]
     if not separators:
         return reason, []
-    has_shared_introduction = all(
-        separator + 2 in starts for separator in separators
-    )  # otherwise each item has its own time
+    # Without a shared introduction, each item begins with its own time.
+    has_shared_introduction = all(separator + 2 in starts for separator in separators)
     first = starts[0] if has_shared_introduction else 0
     bounds = zip(
         [first, *(separator + 2 for separator in separators)], [*separators, len(reason)], strict=True

@@ -156,6 +156,7 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSett
 
 
 def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
+    """Return the times at which the intervals of all faults ended, and were verified as healed."""
     intervals = [interval for fault in verdict.get("faults", ()) for interval in fault["intervals"]]
     return [
         interval[key]

@@ -57,7 +57,7 @@ class GrpcDispatcher:
         stream_id = next(self._counter)
         forward = partial(self._request, host, "forward", node=entry["node"], stream=stream_id)
         tunnel = self._tunnels[stream_id] = Tunnel(
-            forward, {k: entry.get(k) for k in ("host", "port", "tls")}
+            forward, {field: entry.get(field) for field in ("host", "port", "tls")}
         )
         return tunnel
 

@@ -51,6 +51,7 @@ class Schema:
         self._add_files(map(FileDescriptorProto.FromString, self._reflect(**request)))
 
     def _add_files(self, files: Iterable[FileDescriptorProto]) -> None:
+        """Add the files that are new to the descriptor pool, each after its imports."""
         new_files = {file.name: file for file in files if file.name not in self._files}
         self._files |= new_files
         for file in new_files.values():

@@ -96,6 +96,7 @@ class GrpcTranslator:
         return agent_entries
 
     def _schema(self, entry: Mapping[str, Any]) -> Schema | None:
+        """Load the descriptor set that a query names; None if it has none. Raises LinkError if invalid."""
         try:
             return self._load_schema(Path(entry["descriptors"])) if entry.get("descriptors") else None
         except InvalidQuery as error:

@@ -127,6 +127,7 @@ class NamespaceBackend(Backend):
         self._save_pod_logs(logs)
 
     def _save_pod_logs(self, logs: Path) -> None:
+        """Append each pod's output to a file in ``logs``, named after its node or else after the pod."""
         node_by_pod = {pod: node for node, pod in self._driver.pod_names().items()}
         for pod in self._namespace.pods():
             name = pod["metadata"]["name"]
@@ -276,7 +277,9 @@ class ManifestsBackend(NamespaceBackend):
         """Return (source, text) for a kustomization, for each manifest in a folder, or for a single file."""
         if kustomization.file_in(path):
             return [(path, self._output(["kubectl", "kustomize", str(path)], meanwhile))]
-        files = sorted(f for f in path.iterdir() if f.suffix in SUFFIXES) if path.is_dir() else [path]
+        files = (
+            sorted(entry for entry in path.iterdir() if entry.suffix in SUFFIXES) if path.is_dir() else [path]
+        )
         return [(file, input_files.read_text(file, MAX_INVENTORY_BYTES)) for file in files]
 
 

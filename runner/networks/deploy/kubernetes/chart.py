@@ -41,7 +41,9 @@ class Chart:
         for file in self._values:
             with suppress(OSError, yaml.YAMLError, RecursionError):  # Helm reports an invalid file
                 events = yaml.parse(input_files.read_text(file, MAX_INVENTORY_BYTES))
-                self._helm.errors.hide([e.value for e in events if isinstance(e, yaml.ScalarEvent)])
+                self._helm.errors.hide(
+                    [event.value for event in events if isinstance(event, yaml.ScalarEvent)]
+                )
         self.digests: dict[str, str] = {}
         """``NAME-VERSION.tgz`` → digest, after ``download``."""
 
@@ -92,9 +94,8 @@ class Chart:
         """
         checked: Sequence[Json] = []
         options = ["--skip-crds", f"--timeout={self._within_s:.3f}s"]
-        timeout_periods = 2 + sum(
-            len(objects.hooks_of(manifest)) for manifest in rendered
-        )  # Helm's timeout is per hook
+        # Helm's timeout applies to each hook separately.
+        timeout_periods = 2 + sum(len(objects.hooks_of(manifest)) for manifest in rendered)
 
         def post_render(text: str) -> str:
             nonlocal checked

@@ -190,9 +190,8 @@ class DeployedPods(KubernetesDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe the node's present state, which an agent on a new host does not know."""
         described = super()._described(node)
-        if (
-            node.name in self._not_started
-        ):  # its network namespace exists, so faults apply from its first packet
+        # A late node's network namespace exists already, so faults apply from its first packet.
+        if node.name in self._not_started:
             described["find"] = {"pod": self._pods[node.name].host_uid}
         else:
             described |= {"absent": False, "find": dict(self._find(node))}
