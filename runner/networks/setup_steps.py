@@ -94,7 +94,7 @@ class SetupRunner:
 
         Raises NetworkError, LinkError, UnknownVariable.
         """
-        steps = [candidate for candidate in self._network.setup if candidate.after is not None]
+        steps = [step for step in self._network.setup if step.after is not None]
         if steps:
             report(f"setting up: {len(steps)} step{'s' if len(steps) > 1 else ''} after the start")
         for step in steps:

@@ -113,8 +113,8 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
             [_extract_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
         )
         points = sorted(
-            (candidate for candidate in parsed if candidate is not None),
-            key=lambda candidate: int(candidate[0]),
+            (point for point in parsed if point is not None),
+            key=lambda point: int(point[0]),
         )
         if points:
             extracted.facts[name], extracted.points[name] = points[-1], points

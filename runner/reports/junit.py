@@ -44,7 +44,7 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
     for series in gate["series"]:
         name = _xml_text(series["name"])
         suite = ET.SubElement(root, "testsuite", name=name)
-        for trial in (candidate for candidate in gate["trials"] if candidate["series"] == series["name"]):
+        for trial in (trial for trial in gate["trials"] if trial["series"] == series["name"]):
             outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
             outcome_tag = "failure" if trial["left_unwell"] else outcome_tag
             outcome_tag = "" if gate["answer"] == "launch" else outcome_tag

@@ -168,27 +168,24 @@ class ProgressReporter:
     def _on_model(self, event: Event) -> list[ProgressLine]:
         """Report the steps that start or end with a state change, and await evidence for each."""
         due = float(event.get("asked", event["t"]))
-        starts = [
-            candidate for candidate in self.scene.steps.values() if _is_near(candidate.get("start"), due)
-        ]
+        starts = [step for step in self.scene.steps.values() if _is_near(step.get("start"), due)]
         ends = [
-            candidate
-            for candidate in self.scene.steps.values()
-            if _is_near(candidate.get("end"), due) and candidate not in starts
+            step
+            for step in self.scene.steps.values()
+            if _is_near(step.get("end"), due) and step not in starts
         ]
         # Activities and requests report their own end.
-        ends = [candidate for candidate in ends if candidate.get("kind") not in ("activity", "request")]
+        ends = [step for step in ends if step.get("kind") not in ("activity", "request")]
         at = float(event.get("at") or due)
         lines = [
             self._line(
-                f"{candidate['trial']}: {_describe_step(candidate, self.scene)}"
-                f"{_describe_blocked_ports(candidate, event)}",
+                f"{step['trial']}: {_describe_step(step, self.scene)}{_describe_blocked_ports(step, event)}",
                 "warn",
                 at,
             )
-            for candidate in starts
+            for step in starts
         ]
-        lines += [self._line(f"{candidate['trial']} ends", "", at) for candidate in ends]
+        lines += [self._line(f"{step['trial']} ends", "", at) for step in ends]
         for step in starts:
             lines += self._await_evidence(step, began=True, at=at)
         for step in ends:

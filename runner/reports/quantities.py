@@ -117,7 +117,7 @@ def select(groups: Sequence[Group], names: Sequence[str] = ()) -> list[Metric]:
         names = [
             name
             for name, quantity in QUANTITIES.items()
-            if quantity.is_default and any(candidate.name == name for candidate in measured)
+            if quantity.is_default and any(metric.name == name for metric in measured)
         ]
     return list(dict.fromkeys(metric for text in names for metric in _select_by_name(measured, text)))
 
@@ -135,9 +135,9 @@ def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
     if not phase:
         phase_preference = ("during", "before", "after", "")
         preferred = {
-            candidate.of: candidate
-            for candidate in sorted(
-                matching, key=lambda candidate: phase_preference.index(candidate.phase), reverse=True
+            metric.of: metric
+            for metric in sorted(
+                matching, key=lambda metric: phase_preference.index(metric.phase), reverse=True
             )
         }
         return [metric for metric in matching if preferred[metric.of] == metric]

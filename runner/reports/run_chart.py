@@ -71,7 +71,7 @@ def _name(verdict: Mapping[str, Any]) -> str:
 def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
     """Extract the time series from the journal, with times relative to the steady state."""
     all_events = list(events)
-    zero = next((float(candidate["zero"]) for candidate in all_events if candidate["event"] == "steady"), 0.0)
+    zero = next((float(event["zero"]) for event in all_events if event["event"] == "steady"), 0.0)
     state, series, reach = RunState(), _Series(), None
     for event in all_events:
         state.feed(event)

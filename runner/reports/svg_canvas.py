@@ -98,7 +98,11 @@ class Canvas:
         self.y += 8
         span = self.end_s - self.start_s
         step_s = next(
-            (candidate for candidate in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600) if span / candidate <= 12),
+            (
+                interval_s
+                for interval_s in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
+                if span / interval_s <= 12
+            ),
             3600,
         )
         tick_s = 0

@@ -103,9 +103,9 @@ class ExitRecorder:
         """Wait for the events that these inspected containers imply, and record what is still missing."""
         with self._changed:
             non_nodes = [
-                candidate
-                for candidate in containers
-                if candidate.name not in self._nodes and candidate.id not in self._retired
+                container
+                for container in containers
+                if container.name not in self._nodes and container.id not in self._retired
             ]
             self._changed.wait_for(lambda: not any(map(self._has_unrecorded_exit, non_nodes)), within_s)
             for container in non_nodes:

@@ -58,12 +58,12 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
     by_group: dict[str, dict[str, Container]] = {}
     for group in network.groups:
         by_group[group.name] = {
-            node_name_of(candidate): candidate for candidate in everyone if selects(group, candidate)
+            node_name_of(container): container for container in everyone if selects(group, container)
         }
         if not by_group[group.name]:
             scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
             candidates = (
-                [replace(candidate, name=node_name_of(candidate)) for candidate in everyone]
+                [replace(container, name=node_name_of(container)) for container in everyone]
                 if enclave
                 else everyone
             )

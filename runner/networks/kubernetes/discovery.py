@@ -148,7 +148,7 @@ def _host_network_errors(network: Network, groups: Groups) -> Iterator[str]:
     """
     pod_by_host: dict[str, str] = {}
     for group in network.groups:
-        for pod in (candidate for candidate in groups[group.name].values() if candidate.host_network):
+        for pod in (pod for pod in groups[group.name].values() if pod.host_network):
             if not group.ports:
                 yield (
                     f"{pod.name} uses hostNetwork: declare its listening ports, such as ports: {{p2p: 7000}}"

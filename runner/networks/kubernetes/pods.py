@@ -200,10 +200,10 @@ def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
 
 def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
     """Map node names to pods, omitting terminating pods whose replacements get new names."""
-    present = [candidate for candidate in pods if candidate.keeps_name or not candidate.leaving]
-    by_name = {candidate.name: candidate for candidate in present if candidate.keeps_name}
+    present = [pod for pod in pods if pod.keeps_name or not pod.leaving]
+    by_name = {pod.name: pod for pod in present if pod.keeps_name}
     slots: dict[tuple[str, str], int] = {}
-    for pod in sorted((candidate for candidate in present if not candidate.keeps_name), key=_by_age):
+    for pod in sorted((pod for pod in present if not pod.keeps_name), key=_by_age):
         number = slots[pod.workload] = slots.get(pod.workload, 0) + 1
         by_name[f"{pod.workload[1]}-{number}"] = pod
     return by_name

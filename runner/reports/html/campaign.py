@@ -25,9 +25,7 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
     """Render a gate's report from the content of ``gate.json``."""
     times_by_name: dict[str, Times] = {}
     for trial in (
-        candidate
-        for candidate in gate["trials"]
-        if candidate["verdict"] != "inconclusive" or candidate.get("left_unwell")
+        trial for trial in gate["trials"] if trial["verdict"] != "inconclusive" or trial.get("left_unwell")
     ):
         for name, recovery in trial["recoveries"].items():
             times = times_by_name.setdefault(f"{trial['series']}: {name}", {})

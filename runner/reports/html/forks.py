@@ -85,7 +85,7 @@ class ForkTracker:
         for nodes in forks:
             previous_ids = [self._last_ids[node] for node in nodes if node in self._last_ids]
             preferred_ids = sorted(
-                set(previous_ids) - taken, key=lambda candidate: (-previous_ids.count(candidate), candidate)
+                set(previous_ids) - taken, key=lambda fork_id: (-previous_ids.count(fork_id), fork_id)
             )
             fork_id = (
                 preferred_ids[0]

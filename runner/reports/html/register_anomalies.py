@@ -20,9 +20,7 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
     """Return the anomaly that a violation of ``linearizable`` names, in the format of a request's history."""
     keys = {cause.key for cause in causes}
     histories = (load.register for load in index.loads.values() if load.register)
-    for anomaly in (
-        candidate for history in histories for candidate in history.anomalies if candidate.key in keys
-    ):
+    for anomaly in (anomaly for history in histories for anomaly in history.anomalies if anomaly.key in keys):
         steps = [
             (operation.start - index.start, _describe_operation(operation))
             for operation in anomaly.operations

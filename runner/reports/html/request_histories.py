@@ -85,7 +85,7 @@ class Anomalies:
                 ):
                     results["present"].append(reader)
             for reader in (
-                candidate for candidate, by_stream in writes.items() if number in by_stream.get(stream, ())
+                reader for reader, by_stream in writes.items() if number in by_stream.get(stream, ())
             ):
                 has_wrong_value = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
                 result = (

@@ -38,7 +38,7 @@ class Scale:
     def ticks(self) -> list[dict[str, Any]]:
         """Return labelled ticks at round times."""
         step_s = next(
-            (candidate for candidate in STEPS_S if (self.end_s - self.start_s) / candidate <= MAX_TICKS),
+            (interval_s for interval_s in STEPS_S if (self.end_s - self.start_s) / interval_s <= MAX_TICKS),
             STEPS_S[-1],
         )
         # Floor division of the negated value rounds up.

@@ -234,7 +234,7 @@ class Explainer:
                     violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
                 histories = Anomalies(load, kind).histories(faults, self.index.start)
                 violation.request = next(
-                    (candidate for candidate in histories if candidate["key"] in request_keys), histories[0]
+                    (history for history in histories if history["key"] in request_keys), histories[0]
                 )
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
                     first_sent = min(times[0] for times in affected.values()) - self.index.start

@@ -86,9 +86,9 @@ class Schema:
         defined_types |= {f".{file.package}.{enum.name}".replace("..", ".") for enum in file.enum_type}
         for message in messages.values():
             for field in [
-                candidate
-                for candidate in message.field
-                if candidate.type_name[:1] == "." and candidate.type_name not in defined_types
+                field
+                for field in message.field
+                if field.type_name[:1] == "." and field.type_name not in defined_types
             ]:
                 if defining_file := self._file_of(field.type_name[1:]):
                     file.dependency.extend({defining_file} - {*file.dependency})

@@ -92,7 +92,7 @@ def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[s
             for name, node_pod in pods.nodes_of(pods.matching(all_pods, group.find)).items()
         ]
         if not nodes:
-            available = join_names([title(candidate.source) for candidate in workloads]) or "the manifests"
+            available = join_names([title(workload.source) for workload in workloads]) or "the manifests"
             raise Missing(
                 f"'find' matches no pod of {available}; "
                 "if an operator or a DaemonSet creates the pods, list the nodes in 'names'",
