@@ -26,13 +26,15 @@ _COMMANDS = {"lab": set[str](), "attach": {"--state", "--run"}, "heal": {"--stat
 
 def _set_import_path() -> None:
     """Make ``faults`` importable, and remove the script's directory from ``sys.path``."""
-    here = os.path.dirname(os.path.abspath(__file__))
-    if sys.path and os.path.abspath(sys.path[0]) == here:
+    script_folder = os.path.dirname(os.path.abspath(__file__))
+    if sys.path and os.path.abspath(sys.path[0]) == script_folder:
         del sys.path[0]
-    root = os.path.dirname(os.path.dirname(here))
+    root = os.path.dirname(os.path.dirname(script_folder))
     # After the standard library, but before site-packages, which may hold another version of ``faults``.
-    installed = [i for i, p in enumerate(sys.path) if p.endswith(("site-packages", "dist-packages"))]
-    sys.path.insert(min(installed, default=len(sys.path)), root)
+    site_indices = [
+        i for i, entry in enumerate(sys.path) if entry.endswith(("site-packages", "dist-packages"))
+    ]
+    sys.path.insert(min(site_indices, default=len(sys.path)), root)
 
 
 def _print_error(text: str) -> None:
@@ -53,12 +55,13 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
 
 
 def _attach(folder: str, run: str, owner: str) -> int:
+    """Relay stdin and stdout to this host's daemon, and return the exit code."""
     from faults.agent.host.capabilities import missing
     from faults.agent.host.relay import RelayError, relay
     from faults.agent.host.state_folder import FolderError, StateFolder
 
-    if text := missing():
-        _print_error(text)
+    if missing_support := missing():
+        _print_error(missing_support)
         return FORBIDDEN
     try:
         relay(StateFolder(folder), run, owner)
@@ -72,6 +75,7 @@ def _attach(folder: str, run: str, owner: str) -> int:
 
 
 def _lab(state: str | None) -> int:
+    """Run a local agent in new namespaces. Return an exit code only if the state folder is unusable."""
     from functools import partial
 
     from faults.agent.host.state_folder import FolderError, StateFolder
@@ -87,6 +91,7 @@ def _lab(state: str | None) -> int:
 
 
 def _heal(folder: str, within: str | None) -> int:
+    """Apply the undo records in ``folder``, print the result as JSON, and return the exit code."""
     import json
 
     from faults.agent.host.heal import heal

@@ -57,11 +57,10 @@ class ClockTracer(Protocol):
 def start_clock_tracer() -> tuple[ClockTracer | None, str]:
     """Fork the clock tracer. Return (None, reason) if this host does not support clock skew."""
     try:
-        from faults.agent.clock import Keeper as Made
-        from faults.agent.clock import available
+        from faults.agent.clock import Keeper, available
 
-        can, why = available()
-        return (Made(), "") if can else (None, why)
+        supported, reason = available()
+        return (Keeper(), "") if supported else (None, reason)
     except Exception as problem:
         return None, f"clock skew is unavailable on this host: {problem}"
 
@@ -73,14 +72,14 @@ class Clocks:
         self, loop: Loop, tracer: ClockTracer | None, why_not: str, emit: Emit, undo: UndoLog
     ) -> None:
         self._tracer = tracer
-        self._why_not = why_not
+        self._unavailable_reason = why_not
         self._emit = emit
         self._undo = undo
-        self._noted: dict[str, dict[int, int]] = {}
+        self._undo_records: dict[str, dict[int, int]] = {}
         """Undo record numbers by node and namespace inode."""
         self._conditions: dict[str, Mapping[str, Any]] = {}
-        self._lines: dict[str, SkewFormula] = {}
-        self._seen: dict[str, float] = {}
+        self._formulas: dict[str, SkewFormula] = {}
+        self._verified_at: dict[str, float] = {}
         """The time at which each node's clock was last set or verified."""
         self._worker = _Worker(loop) if tracer else None
         self.pids_of: Callable[[Node], Sequence[int] | None] = _by_namespace
@@ -88,21 +87,21 @@ class Clocks:
 
     def holds(self, node: str) -> bool:
         """Return whether new processes of this node must wait for the clock tracer before exec."""
-        return node in self._lines
+        return node in self._formulas
 
     def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
         """Attach the clock tracer to a process, then call ``then``. Emit ``problem`` on failure."""
         assert self._tracer
         assert self._worker
 
-        def adopted(result: Any, error: Exception | None) -> None:
+        def on_result(result: Any, error: Exception | None) -> None:
             problems = [str(error)] if error else result.get("problems") or []
             if problems and is_alive(pid):
                 text = f"clock skew was not applied to a new process of {node}: {'; '.join(problems)}"
                 self._emit("problem", text=text, node=node, pid=pid)
             then()
 
-        self._worker.ask(partial(self._tracer.adopt, node, pid, dict(self._lines[node])), adopted)
+        self._worker.ask(partial(self._tracer.adopt, node, pid, dict(self._formulas[node])), on_result)
 
     def reconcile(
         self,
@@ -111,86 +110,96 @@ class Clocks:
         done: Callable[[list[str]], None],
     ) -> None:
         """Apply these conditions, restore all other clocks, and pass error messages to ``done``."""
-        changed = [n for n in nodes.values() if conditions.get(n.name) != self._conditions.get(n.name)]
+        changed = [
+            candidate
+            for candidate in nodes.values()
+            if conditions.get(candidate.name) != self._conditions.get(candidate.name)
+        ]
         problems: list[str] = []
         if not changed:
             done(problems)
             return
-        left = len(changed)
+        pending = len(changed)
 
-        def one(problem: str | None) -> None:
-            nonlocal left
-            left -= 1
+        def node_done(problem: str | None) -> None:
+            nonlocal pending
+            pending -= 1
             if problem:
                 problems.append(problem)
-            if not left:
+            if not pending:
                 done(problems)
 
-        ahead = time.clock_gettime_ns(time.CLOCK_REALTIME) - time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        realtime_ahead_ns = time.clock_gettime_ns(time.CLOCK_REALTIME) - time.clock_gettime_ns(
+            time.CLOCK_MONOTONIC
+        )
         for node in changed:
-            self._set(node, conditions.get(node.name), ahead, one)
+            self._set(node, conditions.get(node.name), realtime_ahead_ns, node_done)
 
     def _set(
         self,
         node: Node,
         condition: Mapping[str, Any] | None,
-        ahead: int,
-        one: Callable[[str | None], None],
+        realtime_ahead_ns: int,
+        done: Callable[[str | None], None],
     ) -> None:
+        """Apply one node's skew condition, or restore its clock if the condition is None.
+
+        ``realtime_ahead_ns`` is CLOCK_REALTIME - CLOCK_MONOTONIC. ``done`` receives an error message or None.
+        """
         try:
-            line = compile_skew(condition, ahead) if condition else None
+            formula = compile_skew(condition, realtime_ahead_ns) if condition else None
         except ValueError as problem:
-            one(f"the clock of {node.name}: {problem}")
+            done(f"the clock of {node.name}: {problem}")
             return
         if self._tracer is None or self._worker is None:
-            one(f"the clock of {node.name}: {self._why_not}")
+            done(f"the clock of {node.name}: {self._unavailable_reason}")
             return
         try:
-            if line is not None:
+            if formula is not None:
                 self._record_undo(node)
         except OSError as problem:
-            one(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
+            done(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
             return
         if condition is None:
             self._conditions.pop(node.name, None)
         else:
             self._conditions[node.name] = condition
-        if line is None and node.name not in self._lines:
-            one(None)
+        if formula is None and node.name not in self._formulas:
+            done(None)
             return
-        if line is None:
-            del self._lines[node.name]
+        if formula is None:
+            del self._formulas[node.name]
         else:
-            self._lines[node.name] = line
+            self._formulas[node.name] = formula
 
-        def was_set(result: Any, error: Exception | None) -> None:
+        def on_result(result: Any, error: Exception | None) -> None:
             if error is not None:
-                one(f"the clock of {node.name}: {error}")
+                done(f"the clock of {node.name}: {error}")
                 return
-            if line is None and result.get("restored"):
-                for number in self._noted.pop(node.name, {}).values():
-                    self._undo.done(number)
+            if formula is None and result.get("restored"):
+                for record_number in self._undo_records.pop(node.name, {}).values():
+                    self._undo.done(record_number)
             self._report(node.name, condition, result)
-            one(None)
+            done(None)
 
-        self._worker.ask(self._job(node, line), was_set)
+        self._worker.ask(self._tracer_call(node, formula), on_result)
 
-    def _job(self, node: Node, line: SkewFormula | None) -> Callable[[], dict[str, Any]]:
+    def _tracer_call(self, node: Node, formula: SkewFormula | None) -> Callable[[], dict[str, Any]]:
         """Return the clock tracer call that sets or restores a node's clock."""
         assert self._tracer
-        where, pids = (node.name, node.place.inode), self.pids_of(node)
-        if line is None:
-            return partial(self._restore, self._tracer, *where, pids)
-        return partial(self._tracer.set, *where, dict(line), pids)
+        name_and_inode, pids = (node.name, node.place.inode), self.pids_of(node)
+        if formula is None:
+            return partial(self._restore, self._tracer, *name_and_inode, pids)
+        return partial(self._tracer.set, *name_and_inode, dict(formula), pids)
 
     def follow(self, node: Node, done: Callable[[], None]) -> None:
         """Apply a node's active skew to its new processes, then call ``done``."""
-        line = self._lines.get(node.name)
-        if line is None or self._worker is None:
+        formula = self._formulas.get(node.name)
+        if formula is None or self._worker is None:
             done()
             return
 
-        def was_set(result: Any, error: Exception | None) -> None:
+        def on_result(result: Any, error: Exception | None) -> None:
             if error is not None:
                 self._emit("problem", text=f"the clock of {node.name}: {error}", node=node.name)
             else:
@@ -200,29 +209,31 @@ class Clocks:
         try:
             self._record_undo(node)
         except OSError as problem:
-            was_set(None, problem)
+            on_result(None, problem)
             return
-        self._worker.ask(self._job(node, line), was_set)
+        self._worker.ask(self._tracer_call(node, formula), on_result)
 
     def leave(self, node: Node) -> None:
         """Restore the clocks of processes that leave a node. Keep the skew for its future processes."""
-        if node.name not in self._lines or self._worker is None:
+        if node.name not in self._formulas or self._worker is None:
             return
 
-        def was_set(result: Any, error: Exception | None) -> None:
+        def on_result(result: Any, error: Exception | None) -> None:
             if error is None and result.get("restored"):
-                for number in noted.values():
-                    self._undo.done(number)
+                for record_number in undo_records.values():
+                    self._undo.done(record_number)
 
-        noted = self._noted.pop(node.name, {})
-        self._worker.ask(self._job(node, None), was_set)
+        undo_records = self._undo_records.pop(node.name, {})
+        self._worker.ask(self._tracer_call(node, None), on_result)
 
     def _record_undo(self, node: Node) -> None:
         """Write the undo record for clock skew in the node's namespace. Raises OSError."""
         assert self._tracer
-        noted, inode = self._noted.setdefault(node.name, {}), node.place.inode
-        if inode not in noted:
-            noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._tracer.pid)
+        undo_records, inode = self._undo_records.setdefault(node.name, {}), node.place.inode
+        if inode not in undo_records:
+            undo_records[inode] = self._undo.record_undo(
+                KIND, node=node.name, inode=inode, keeper=self._tracer.pid
+            )
 
     def _restore(
         self, tracer: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
@@ -231,24 +242,23 @@ class Clocks:
         try:
             return tracer.set(node, inode, None, pids)
         except Exception:
-            why = undo({"node": node, "inode": inode, "keeper": tracer.pid})
-            return {"restored": why is None, "problems": [why] if why else []}
+            error = undo({"node": node, "inode": inode, "keeper": tracer.pid})
+            return {"restored": error is None, "problems": [error] if error else []}
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
-        if put_back := result.get("put_back"):
-            detail = (
-                f"another program removed the clock skew of {', '.join(f'process {p}' for p in put_back)}"
-            )
-            since = {"from": self._seen.get(node, now()), "to": now()}
-            self._emit("lapsed", what=KIND, node=node, **since, detail=detail)
-        self._seen[node] = now()
-        expected = round(offset_at(condition, now()) * _NS) if condition else 0
+        """Emit a ``clock`` event for the tracer's result, and ``lapsed`` if another program removed the skew."""
+        if unpatched_pids := result.get("put_back"):
+            detail = f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in unpatched_pids)}"
+            interval = {"from": self._verified_at.get(node, now()), "to": now()}
+            self._emit("lapsed", what=KIND, node=node, **interval, detail=detail)
+        self._verified_at[node] = now()
+        expected_ns = round(offset_at(condition, now()) * _NS) if condition else 0
         self._emit(
             "clock",
             node=node,
             pids=result.get("pids") or [],
             offset_ns=result.get("offset_ns") or [],
-            expected_ns=expected,
+            expected_ns=expected_ns,
             restored=condition is None and bool(result.get("restored")),
             problems=result.get("problems") or [],
         )
@@ -256,18 +266,18 @@ class Clocks:
     def measure(self, nodes: list[Node], done: Done) -> None:
         """Measure each process's clock. Call ``done({name: rows}, None)`` or ``done(None, error)``."""
         if self._tracer is None or self._worker is None:
-            done(None, RuntimeError(self._why_not))
+            done(None, RuntimeError(self._unavailable_reason))
             return
         tracer = self._tracer
         targets = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
 
-        def measured(rows: Any, error: Exception | None) -> None:
-            for node, node_rows in (rows or {}).items():
+        def on_result(rows_by_node: Any, error: Exception | None) -> None:
+            for node, node_rows in (rows_by_node or {}).items():
                 if node_rows and all(map(offset_matches, node_rows)):
-                    self._seen[node] = now()
-            done(rows, error)
+                    self._verified_at[node] = now()
+            done(rows_by_node, error)
 
-        self._worker.ask(lambda: {target[0]: tracer.measure(*target) for target in targets}, measured)
+        self._worker.ask(lambda: {target[0]: tracer.measure(*target) for target in targets}, on_result)
 
     def close(self) -> None:
         """Stop the clock tracer, which restores all remaining clocks."""
@@ -285,17 +295,19 @@ class _Worker:
     def __init__(self, loop: Loop) -> None:
         self._jobs: queue.SimpleQueue[tuple[Callable[[], Any], Done]] = queue.SimpleQueue()
         self._results: deque[tuple[Done, Any, Exception | None]] = deque()
-        self._wake, self._woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-        loop.when_readable(self._wake, self._deliver)
+        self._wakeup_read_fd, self._wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        loop.when_readable(self._wakeup_read_fd, self._deliver)
         self._thread: threading.Thread | None = None
 
     def ask(self, job: Callable[[], Any], done: Done) -> None:
+        """Queue ``job`` for the worker thread. The event loop later calls ``done(result, error)``."""
         self._jobs.put((job, done))
         if self._thread is None:  # started lazily, because only clock faults need it
             self._thread = threading.Thread(target=self._run, daemon=True)
             self._thread.start()
 
     def _run(self) -> None:
+        """Run the queued jobs in order, and wake up the event loop after each."""
         scheduling_priority.raise_priority()
         while True:
             job, done = self._jobs.get()
@@ -303,10 +315,11 @@ class _Worker:
                 self._results.append((done, job(), None))
             except Exception as problem:
                 self._results.append((done, None, problem))
-            os.write(self._woken, b"w")
+            os.write(self._wakeup_write_fd, b"w")
 
     def _deliver(self) -> None:
-        os.read(self._wake, 4096)
+        """Pass the results of finished jobs to their callbacks, on the event loop."""
+        os.read(self._wakeup_read_fd, 4096)
         while self._results:
             done, result, error = self._results.popleft()
             done(result, error)

@@ -27,18 +27,18 @@ def wipe(data: str | None) -> None:
         return
     import shutil
 
-    folder = os.open(data, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    folder_fd = os.open(data, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        with os.scandir(folder) as entries:
-            children = [(e.name, e.is_dir(follow_symlinks=False)) for e in entries]
+        with os.scandir(folder_fd) as entries:
+            children = [(entry.name, entry.is_dir(follow_symlinks=False)) for entry in entries]
         for name, is_folder in children:
             # Use the descriptor, in case the directory is concurrently replaced by a symlink.
             if is_folder:
-                shutil.rmtree(f"/proc/self/fd/{folder}/{name}")
+                shutil.rmtree(f"/proc/self/fd/{folder_fd}/{name}")
             else:
-                os.unlink(name, dir_fd=folder)
+                os.unlink(name, dir_fd=folder_fd)
     finally:
-        os.close(folder)
+        os.close(folder_fd)
 
 
 def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
@@ -48,30 +48,39 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
     """
     import shutil  # imported lazily, to shorten the agent's start-up
 
-    visited: list[str] = []
+    folders_and_links: list[str] = []
 
-    def one(path: str, to: str) -> str:
-        if not os.path.lexists(to):
+    def copy_if_absent(path: str, destination: str) -> str:
+        if not os.path.lexists(destination):
             with contextlib.suppress(FileNotFoundError):  # it was deleted in the meantime
-                shutil.copy2(path, to, follow_symlinks=False)
-                _copy_owner(path, to)
-        return to
+                shutil.copy2(path, destination, follow_symlinks=False)
+                _copy_owner(path, destination)
+        return destination
 
-    def ignored(folder: str, names: list[str]) -> list[str]:
+    def names_to_skip(folder: str, names: list[str]) -> list[str]:
         paths = {name: os.path.join(folder, name) for name in names}
-        visited.extend([os.path.join(folder, "."), *filter(os.path.islink, paths.values())])
+        # copytree creates these without the copy function, so their owners are set afterward.
+        folders_and_links.extend([os.path.join(folder, "."), *filter(os.path.islink, paths.values())])
         return [
             name
-            for name, p in paths.items()
-            if p in skip or not (os.path.islink(p) or os.path.isfile(p) or os.path.isdir(p))
+            for name, entry_path in paths.items()
+            if entry_path in skip
+            or not (os.path.islink(entry_path) or os.path.isfile(entry_path) or os.path.isdir(entry_path))
         ]
 
     try:
-        shutil.copytree(source, target, symlinks=True, ignore=ignored, copy_function=one, dirs_exist_ok=True)
-        for path in visited:
+        shutil.copytree(
+            source,
+            target,
+            symlinks=True,
+            ignore=names_to_skip,
+            copy_function=copy_if_absent,
+            dirs_exist_ok=True,
+        )
+        for path in folders_and_links:
             _copy_owner(path, os.path.join(target, os.path.relpath(path, source)))
     except shutil.Error as problems:
-        raise OSError(errno.EIO, str(problems.args[0][0][-1])) from None
+        raise OSError(errno.EIO, str(problems.args[0][0][-1])) from None  # the first error's message
 
 
 def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
@@ -88,10 +97,11 @@ def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         os.makedirs(target, exist_ok=True)
 
 
-def _copy_owner(path: str, to: str) -> None:
+def _copy_owner(path: str, destination: str) -> None:
+    """Give ``destination`` the owner of ``path``, if running as root and that owner is not root."""
     with contextlib.suppress(OSError):  # the IDs may be unmapped in this user namespace
         status = os.lstat(path)
         if os.geteuid() == 0 and (status.st_uid, status.st_gid) != (0, 0):
-            os.chown(to, status.st_uid, status.st_gid, follow_symlinks=False)
+            os.chown(destination, status.st_uid, status.st_gid, follow_symlinks=False)
             if status.st_mode & (stat.S_ISUID | stat.S_ISGID):  # chown clears these bits
-                os.chmod(to, stat.S_IMODE(status.st_mode))
+                os.chmod(destination, stat.S_IMODE(status.st_mode))

@@ -47,13 +47,13 @@ class Loop:
         self._readers: dict[int, Call] = {}
         self._writers: dict[int, Call] = {}
         self._timers: list[tuple[float, int, Timer]] = []
-        self._order = itertools.count()
+        self._sequence = itertools.count()
         self._stopped = False
 
     def when_readable(self, fd: int, call: Call) -> None:
         """Call back when ``fd`` is readable or at EOF. Raises PermissionError for a regular file."""
         self._readers[fd] = call
-        self._set(fd)
+        self._update_registration(fd)
 
     def when_writable(self, fd: int, call: Call | None) -> None:
         """Call back while ``fd`` is writable. None removes the callback."""
@@ -61,15 +61,16 @@ class Loop:
             self._writers.pop(fd, None)
         else:
             self._writers[fd] = call
-        self._set(fd)
+        self._update_registration(fd)
 
     def forget(self, fd: int) -> None:
         """Unregister ``fd``. Call this before closing it."""
         self._readers.pop(fd, None)
         self._writers.pop(fd, None)
-        self._set(fd)
+        self._update_registration(fd)
 
-    def _set(self, fd: int) -> None:
+    def _update_registration(self, fd: int) -> None:
+        """Make epoll watch ``fd`` for exactly the events that have a callback."""
         mask = (select.EPOLLIN if fd in self._readers else 0) | (
             select.EPOLLOUT if fd in self._writers else 0
         )
@@ -85,7 +86,7 @@ class Loop:
     def at(self, when: float, call: Call) -> Timer:
         """Schedule a callback for monotonic time ``when`` (seconds). A past time is due immediately."""
         timer = Timer(call)
-        heapq.heappush(self._timers, (when, next(self._order), timer))
+        heapq.heappush(self._timers, (when, next(self._sequence), timer))
         return timer
 
     def after(self, seconds: float, call: Call) -> Timer:
@@ -110,6 +111,7 @@ class Loop:
     def step(self, most: float = 3600.0) -> None:
         """Poll once, for at most ``most`` seconds, and run the callbacks that are due."""
         for fd, event in self._poll.poll(self._timeout_s(most)):
+            # Errors and hang-ups reach both the reader and the writer.
             call = self._readers.get(fd) if event & ~select.EPOLLOUT else None
             if call:
                 call()
@@ -118,18 +120,18 @@ class Loop:
                 call()
             if self._timers and self._timers[0][0] <= now():
                 break  # timeline changes take priority over input
-        self._due()
+        self._run_due_timers()
 
     def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
-        wait = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
-        if 0 < wait < max_s and self._may_overrun():
-            return math.ceil(wait * 1000) / 1000
-        if 0 < wait <= _FINAL_S and wait < max_s:
-            time.sleep(wait)
+        wait_s = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
+        if 0 < wait_s < max_s and self._may_overrun():
+            return math.ceil(wait_s * 1000) / 1000
+        if 0 < wait_s <= _FINAL_S and wait_s < max_s:
+            time.sleep(wait_s)
             return 0.0
         # Round down. The next iteration sleeps for the remainder.
-        return max(0.0, int((wait - _FINAL_S / 2) * 1000) / 1000)
+        return max(0.0, int((wait_s - _FINAL_S / 2) * 1000) / 1000)
 
     def _may_overrun(self) -> bool:
         """Return whether the next timer is approximate, and no exact one follows it closely."""
@@ -142,9 +144,9 @@ class Loop:
                 positions += [2 * position + 1, 2 * position + 2]
         return True
 
-    def _due(self) -> None:
-        instant = now()
-        while self._timers and self._timers[0][0] <= instant and not self._stopped:
+    def _run_due_timers(self) -> None:
+        current_time = now()
+        while self._timers and self._timers[0][0] <= current_time and not self._stopped:
             call = heapq.heappop(self._timers)[2].call
             if call:
                 call()

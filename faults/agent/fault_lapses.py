@@ -19,8 +19,8 @@ class Lapses:
     def __init__(self, what: str, emit: Emit) -> None:
         self._what = what
         self._emit = emit
-        self._open: dict[str | None, _Lapse] = {}
-        self._good: float | None = None
+        self._open_lapses: dict[str | None, _Lapse] = {}
+        self._checked_at: float | None = None
 
     def record_check(
         self, gone: Mapping[str | None, str], now: float, floor: Mapping[str | None, float] | None = None
@@ -30,28 +30,30 @@ class Lapses:
         A new lapse is dated from the previous check, but not before the node's ``floor``, the time at which
         the fault was applied.
         """
-        for node in [n for n in self._open if n not in gone]:
+        for node in [lapsed_node for lapsed_node in self._open_lapses if lapsed_node not in gone]:
             self.end(node, now)
         for node, detail in gone.items():
-            if node not in self._open:
-                since = max(self._good if self._good is not None else now, (floor or {}).get(node, 0.0))
-                self._open[node] = _Lapse(since, detail)
+            if node not in self._open_lapses:
+                since = max(
+                    self._checked_at if self._checked_at is not None else now, (floor or {}).get(node, 0.0)
+                )
+                self._open_lapses[node] = _Lapse(since, detail)
                 self._emit_lapse(node, None)
-        self._good = now
+        self._checked_at = now
 
     def mark_applied(self, now: float) -> None:
         """Record that the state was applied at ``now``, so that no new lapse is dated earlier."""
-        self._good = now
+        self._checked_at = now
 
     def end(self, node: str | None, now: float) -> None:
         """Close a period in which a fault was not in effect, as it works again or is no longer required."""
-        if node in self._open:
+        if node in self._open_lapses:
             self._emit_lapse(node, now)
-            del self._open[node]
+            del self._open_lapses[node]
 
     def end_all(self, now: float, *, but: Collection[str | None] = ()) -> None:
         """Close all open periods in which a fault was not in effect, except for the nodes in ``but``."""
-        for node in [n for n in self._open if n not in but]:
+        for node in [lapsed_node for lapsed_node in self._open_lapses if lapsed_node not in but]:
             self.end(node, now)
 
     def report(self, detail: str, since: float, until: float) -> None:
@@ -59,7 +61,8 @@ class Lapses:
         self._emit("lapsed", what=self._what, detail=detail, **{"from": since, "to": until})
 
     def _emit_lapse(self, node: str | None, until: float | None) -> None:
-        lapse = self._open[node]
-        named = {"node": node} if node is not None else {}
+        """Emit ``lapsed`` for a node's open lapse. ``until`` is None while the lapse continues."""
+        lapse = self._open_lapses[node]
+        node_field = {"node": node} if node is not None else {}
         times = {"from": lapse.since, "to": until}
-        self._emit("lapsed", what=self._what, **named, **times, detail=lapse.detail)
+        self._emit("lapsed", what=self._what, **node_field, **times, detail=lapse.detail)

@@ -98,7 +98,7 @@ class Architecture:
 
     - ``code``, ``symbols``: the assembled blob and its symbol offsets.
     - ``functions``: the vDSO functions to patch, clock_gettime first.
-    - ``enter(image, way)``: build the hook that redirects a function to its stub. Raises Refusal.
+    - ``enter(image, layout)``: build the hook that redirects a function to its stub. Raises Refusal.
     - ``frames(stack)``: return the positions saved in the signal frames on this stack.
     - ``returns(place, near, extent)``: check whether a thread inside a vDSO function will return to the
       blob at ``extent``. ``near`` is the top of its stack. False positives are allowed.
@@ -125,11 +125,13 @@ def build_patch(image: bytes, at: int, code: bytes) -> Patch:
     Raises Refusal unless the code fits in one aligned word, which ensures that a waking thread sees either
     all old or all new bytes.
     """
-    start = at // WORD * WORD
-    head = at - start
-    if head + len(code) > WORD:
+    word_start = at // WORD * WORD
+    offset_in_word = at - word_start
+    if offset_in_word + len(code) > WORD:
         raise Refusal(
             f"the vDSO function at {at:#x} cannot be patched: a jump cannot be written there atomically"
         )
-    original = image[start : start + WORD]
-    return Patch(start, original, original[:head] + code + original[head + len(code) :])
+    original = image[word_start : word_start + WORD]
+    return Patch(
+        word_start, original, original[:offset_in_word] + code + original[offset_in_word + len(code) :]
+    )

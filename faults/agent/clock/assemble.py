@@ -34,31 +34,39 @@ def assemble(machine: str) -> tuple[bytes, dict[str, int]]:
     for tool in tools(machine):
         if shutil.which(tool) is None:
             raise FileNotFoundError(f"{tool} is missing: install binutils")
-    assembler, linker, copier, lister = tools(machine)
+    assembler, linker, objcopy, nm = tools(machine)
     stubs = [f"stub_{name}" for name in PARTS[machine]]
-    names = ["index", "saved", "ring", "code", *stubs, *(s.replace("stub", "original") for s in stubs), "end"]
+    names = [
+        "index",
+        "saved",
+        "ring",
+        "code",
+        *stubs,
+        *(stub.replace("stub", "original") for stub in stubs),
+        "end",
+    ]
     with tempfile.TemporaryDirectory() as folder:
         obj, elf, flat = (f"{folder}/{name}" for name in ("blob.o", "blob.elf", "blob.bin"))
         for argv in (
             [assembler, "-o", obj, str(HERE / machine / "blob.S")],
             [linker, "-Ttext=0", "-e", "0", "-o", elf, obj],
-            [copier, "-O", "binary", "-j", ".text", elf, flat],
+            [objcopy, "-O", "binary", "-j", ".text", elf, flat],
         ):
             subprocess.run(argv, check=True)
-        table = subprocess.run([lister, elf], check=True, capture_output=True, text=True).stdout
-        symbols = {name: int(value, 16) for value, _, name in map(str.split, table.splitlines())}
+        nm_output = subprocess.run([nm, elf], check=True, capture_output=True, text=True).stdout
+        symbols = {name: int(value, 16) for value, _, name in map(str.split, nm_output.splitlines())}
         return Path(flat).read_bytes(), {name: symbols[name] for name in names}
 
 
 def module(code: bytes, symbols: dict[str, int]) -> str:
     """Return the source text of ``blob.py``."""
-    text = base64.b64encode(code).decode()
-    rows = "\n".join(f'    "{text[i : i + 100]}"' for i in range(0, len(text), 100))
-    table = "\n".join(f'    "{name}": {value},' for name, value in symbols.items())
+    encoded = base64.b64encode(code).decode()
+    code_rows = "\n".join(f'    "{encoded[i : i + 100]}"' for i in range(0, len(encoded), 100))
+    symbol_rows = "\n".join(f'    "{name}": {value},' for name, value in symbols.items())
     return (
         '"""The assembled ``blob.S``, by ``python -m faults.agent.clock.assemble``; not for editing."""\n\n'
         "from __future__ import annotations\n\nimport base64\n\n"
-        f"CODE = base64.b64decode(\n{rows}\n)\n\nSYMBOLS = {{\n{table}\n}}\n"
+        f"CODE = base64.b64decode(\n{code_rows}\n)\n\nSYMBOLS = {{\n{symbol_rows}\n}}\n"
     )
 
 

@@ -24,13 +24,14 @@ from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
 _RESPONSE = struct.Struct("<qqqq")
-_LARGEST = 1 << 30
+_MAX_FILE_BYTES = 1 << 30
 
 
 class _Timespec(ctypes.Structure):
     _fields_ = [("s", ctypes.c_int64), ("ns", ctypes.c_int64)]
 
     def total(self) -> int:
+        """Return the time in nanoseconds."""
         return int(self.s) * SECOND + int(self.ns)
 
 
@@ -70,15 +71,15 @@ class Mirror:
         """
         try:
             self._socket.send(image)
-            answer = self._socket.recv(_RESPONSE.size)
+            response = self._socket.recv(_RESPONSE.size)
         except OSError as e:
             raise Refusal(f"the clock measurement process does not respond ({e})") from None
-        if len(answer) != _RESPONSE.size:
+        if len(response) != _RESPONSE.size:
             raise Refusal("the clock measurement process has died")
-        at, offset, window, other = _RESPONSE.unpack(answer)
-        if abs(other) > SECOND // 50:
-            raise Refusal(f"gettimeofday differs from clock_gettime by {other} ns")
-        return Reading(at, offset, window // 2 + 1)
+        at_ns, offset_ns, window_ns, disagreement_ns = _RESPONSE.unpack(response)
+        if abs(disagreement_ns) > SECOND // 50:
+            raise Refusal(f"gettimeofday differs from clock_gettime by {disagreement_ns} ns")
+        return Reading(at_ns, offset_ns, window_ns // 2 + 1)
 
     def end(self) -> None:
         """Stop and reap the helper process that measures clock offsets."""
@@ -96,37 +97,49 @@ def close_other_fds(*keep_fd: int) -> None:
 
 
 def _serve_mirror(requests: socket.socket) -> None:
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
-    base, own = vdso.own_vdso()
-    facts = vdso.parse(own).functions
-    clocks, days = current_architecture().functions[:2]
-    call = ctypes.CDLL(None).syscall
-    clock = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(base + facts[clocks.name][0])
-    day = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(base + facts[days.name][0])
-    memory = os.open("/proc/self/mem", os.O_RDWR)
-    before, seen, after = _Timespec(), _Timespec(), _Timespec()
-    first, last = ctypes.byref(before), ctypes.byref(after)
-    address = ctypes.addressof(seen)
-    while image := requests.recv(len(own) + 1):
-        if len(image) != len(own):
+    """Measure the clock offset of each vDSO image received on the socket, until it closes.
+
+    The image temporarily replaces this process's vDSO. Its clock_gettime is called between two system calls
+    that read the real clock, and the round with the narrowest window gives the offset.
+    """
+    for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(signum, signal.SIG_IGN)
+    base, own_image = vdso.own_vdso()
+    functions = vdso.parse(own_image).functions
+    gettime_function, timeofday_function = current_architecture().functions[:2]
+    syscall = ctypes.CDLL(None).syscall
+    vdso_clock_gettime = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(
+        base + functions[gettime_function.name][0]
+    )
+    vdso_gettimeofday = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(
+        base + functions[timeofday_function.name][0]
+    )
+    memory_fd = os.open("/proc/self/mem", os.O_RDWR)
+    before, skewed, after = _Timespec(), _Timespec(), _Timespec()
+    before_pointer, after_pointer = ctypes.byref(before), ctypes.byref(after)
+    skewed_address = ctypes.addressof(skewed)
+    while image := requests.recv(len(own_image) + 1):
+        if len(image) != len(own_image):
             break
-        os.pwrite(memory, image, base)
-        best = (1 << 62, 0, 0)
+        os.pwrite(memory_fd, image, base)
+        best = (1 << 62, 0, 0)  # (window, real time, offset), in ns
         for _ in range(ROUNDS):
-            call(clocks.call, 0, first)
-            clock(0, address)
-            call(clocks.call, 0, last)
+            syscall(gettime_function.call, 0, before_pointer)
+            vdso_clock_gettime(0, skewed_address)
+            syscall(gettime_function.call, 0, after_pointer)
             start, stop = before.total(), after.total()
             if 0 <= stop - start < best[0]:
-                best = (stop - start, (start + stop) // 2, seen.total() - (start + stop) // 2)
-        other = 1 << 62
+                best = (stop - start, (start + stop) // 2, skewed.total() - (start + stop) // 2)
+        # Compare gettimeofday, whose second field is in microseconds, with clock_gettime.
+        disagreement_ns = 1 << 62
         for _ in range(3):  # repeat, because a strobe may flip between the two calls
-            clock(0, ctypes.addressof(before))
-            day(address, None)
-            other = min(other, int(seen.s) * SECOND + int(seen.ns) * 1000 - before.total(), key=abs)
-        os.pwrite(memory, own, base)
-        requests.send(_RESPONSE.pack(best[1], best[2], best[0], other))
+            vdso_clock_gettime(0, ctypes.addressof(before))
+            vdso_gettimeofday(skewed_address, None)
+            disagreement_ns = min(
+                disagreement_ns, int(skewed.s) * SECOND + int(skewed.ns) * 1000 - before.total(), key=abs
+            )
+        os.pwrite(memory_fd, own_image, base)
+        requests.send(_RESPONSE.pack(best[1], best[2], best[0], disagreement_ns))
 
 
 def uses_vdso(pid: int) -> bool:
@@ -134,14 +147,14 @@ def uses_vdso(pid: int) -> bool:
 
     True if any of its mapped executable files contains the vDSO's clock_gettime symbol name or is unreadable.
     """
-    unread = False
+    any_unreadable = False
     for path in _program_files(pid):
         try:
             if _contains_vdso_symbol(path):
                 return True
         except OSError:
-            unread = True
-    return unread
+            any_unreadable = True
+    return any_unreadable
 
 
 def _program_files(pid: int) -> list[str]:
@@ -150,24 +163,28 @@ def _program_files(pid: int) -> list[str]:
     try:
         with open(f"/proc/{pid}/maps") as rows:
             for row in rows:
-                words = row.rstrip("\n").split(None, 5)
-                if len(words) == 6 and words[1][2] == "x" and words[5].startswith("/"):
-                    paths[f"/proc/{pid}/root{words[5]}"] = None
+                fields = row.rstrip("\n").split(None, 5)
+                # Fields: address range, permissions, offset, device, inode, path.
+                if len(fields) == 6 and fields[1][2] == "x" and fields[5].startswith("/"):
+                    paths[f"/proc/{pid}/root{fields[5]}"] = None
     except OSError:
         return []
-    libraries = [p for p in paths if os.path.basename(p).startswith(("libc.", "libc-", "ld-musl"))]
-    return [*libraries, f"/proc/{pid}/exe", *(p for p in paths if p not in libraries)]
+    libc_paths = [path for path in paths if os.path.basename(path).startswith(("libc.", "libc-", "ld-musl"))]
+    return [*libc_paths, f"/proc/{pid}/exe", *(path for path in paths if path not in libc_paths)]
 
 
-_named: dict[tuple[int, int, int, int], bool] = {}  # cache by file identity; a run has few programs
+_has_symbol_by_file: dict[
+    tuple[int, int, int, int], bool
+] = {}  # cache by file identity; a run has few programs
 
 
 def _contains_vdso_symbol(path: str) -> bool:
+    """Return whether a file contains the name of the vDSO's clock_gettime. Raises OSError."""
     status = os.stat(path)
     key = (status.st_dev, status.st_ino, status.st_mtime_ns, status.st_size)
-    if key not in _named:
-        if not 0 < status.st_size < _LARGEST:
+    if key not in _has_symbol_by_file:
+        if not 0 < status.st_size < _MAX_FILE_BYTES:
             return False
         with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            _named[key] = data.find(current_architecture().functions[0].name.encode()) >= 0
-    return _named[key]
+            _has_symbol_by_file[key] = data.find(current_architecture().functions[0].name.encode()) >= 0
+    return _has_symbol_by_file[key]

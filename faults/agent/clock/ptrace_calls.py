@@ -15,7 +15,7 @@ _libc.ptrace.argtypes = [ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c
 Set = TypeVar("Set", bound="ctypes.Structure | ctypes.c_int")
 
 
-class _Span(ctypes.Structure):
+class _Iovec(ctypes.Structure):
     """``struct iovec``."""
 
     _fields_ = [("base", ctypes.c_void_p), ("size", ctypes.c_size_t)]
@@ -30,12 +30,12 @@ def ptrace(request: int, tid: int, address: int = 0, data: int = 0) -> None:
 
 def get_register_set(tid: int, kind: int, into: Set) -> Set:
     """Fill ``into`` with a set of registers of a stopped tracee (``kind``: NT_ constant), and return it."""
-    span = _Span(ctypes.addressof(into), ctypes.sizeof(into))
-    ptrace(_GETREGSET, tid, kind, ctypes.addressof(span))
+    iovec = _Iovec(ctypes.addressof(into), ctypes.sizeof(into))
+    ptrace(_GETREGSET, tid, kind, ctypes.addressof(iovec))
     return into
 
 
 def set_register_set(tid: int, kind: int, values: ctypes.Structure | ctypes.c_int) -> None:
     """Write a set of registers of a stopped tracee."""
-    span = _Span(ctypes.addressof(values), ctypes.sizeof(values))
-    ptrace(_SETREGSET, tid, kind, ctypes.addressof(span))
+    iovec = _Iovec(ctypes.addressof(values), ctypes.sizeof(values))
+    ptrace(_SETREGSET, tid, kind, ctypes.addressof(iovec))

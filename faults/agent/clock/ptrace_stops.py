@@ -44,17 +44,17 @@ WNOTHREAD = 0x20000000  # __WNOTHREAD: only tracees of the calling thread
 
 STOP_TIMEOUT_S = 2.0
 STACK = 64 * 1024
-_NEAR = 1024  # maximum stack use of a vDSO function, in bytes
+_VDSO_STACK_BYTES = 1024  # maximum stack use of a vDSO function, in bytes
 
-_GENERAL = 1  # NT_PRSTATUS
-_STEPS, _MOMENT_S = 400, 0.0001
+_NT_PRSTATUS = 1  # NT_PRSTATUS
+_MAX_SINGLE_STEPS, _FREE_RUN_S = 400, 0.0001
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def registers(tid: int) -> Registers:
     """Read the general registers of a stopped tracee."""
-    return get_register_set(tid, _GENERAL, current_architecture().registers())
+    return get_register_set(tid, _NT_PRSTATUS, current_architecture().registers())
 
 
 class Tracer:
@@ -62,30 +62,30 @@ class Tracer:
 
     def __init__(self) -> None:
         self.tid = 0  # kernel thread ID; set by the time the first call returns
-        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         _thread.start_new_thread(self._run, ())  # Thread.start() would block until the thread is scheduled
 
     def _run(self) -> None:
         self.tid = threading.get_native_id()
-        while (job := self._work.get()) is not None:
+        while (job := self._jobs.get()) is not None:
             job()
 
     def call(self, what: Callable[[], T]) -> T:
         """Run a function in the tracer thread and propagate its result or exception."""
-        done: Future[T] = Future()
+        future: Future[T] = Future()
 
         def job() -> None:
             try:
-                done.set_result(what())
+                future.set_result(what())
             except BaseException as e:
-                done.set_exception(e)
+                future.set_exception(e)
 
-        self._work.put(job)
-        return done.result()
+        self._jobs.put(job)
+        return future.result()
 
     def end(self) -> None:
         """End the thread and wait until the kernel has detached its tracees."""
-        self._work.put(None)
+        self._jobs.put(None)
         while self.tid and os.path.exists(f"/proc/self/task/{self.tid}"):
             time.sleep(0.0001)
 
@@ -117,12 +117,12 @@ def blocked_position(tid: int) -> ThreadPosition | None:
     """Return the position of a thread that is blocked in a system call, otherwise None."""
     try:
         with open(f"/proc/{tid}/syscall") as file:
-            words = file.read().split()
+            fields = file.read().split()
     except OSError:
         return None
-    if len(words) < 9:  # "running", or "-1 sp pc": in the kernel for another reason
+    if len(fields) < 9:  # "running", or "-1 sp pc": in the kernel for another reason
         return None
-    return ThreadPosition(int(words[-1], 16), int(words[-2], 16))
+    return ThreadPosition(int(fields[-1], 16), int(fields[-2], 16))  # the line ends with "sp pc"
 
 
 def signal_frames(target: Target, sp: int) -> list[ThreadPosition]:
@@ -134,14 +134,16 @@ def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPos
     """Return whether a thread is executing the injected code or will return to it.
 
     It may return from a signal handler or from a function in the vDSO, which is ``size`` bytes long.
+
+    ``extent`` is the address range of the injected code, and ``place`` the thread's position.
     """
 
-    def is_in(place: ThreadPosition) -> bool:
-        if extent[0] <= place.ip < extent[1]:
+    def is_in(position: ThreadPosition) -> bool:
+        if extent[0] <= position.ip < extent[1]:
             return True
-        if not target.base <= place.ip < target.base + size:
+        if not target.base <= position.ip < target.base + size:
             return False
-        return current_architecture().returns(place, target.peek(place.sp, _NEAR), extent)
+        return current_architecture().returns(position, target.peek(position.sp, _VDSO_STACK_BYTES), extent)
 
     return is_in(place) or any(is_in(frame) for frame in signal_frames(target, place.sp))
 
@@ -154,7 +156,7 @@ class StoppedThreads:
 
     def __init__(self, pid: int, answer: Callable[[int, int], None]) -> None:
         self.pid = pid
-        self._answer = answer
+        self._handle_status = answer
         self._held_stops: dict[int, int] = {}
         self._finished: set[int] = set()
 
@@ -163,7 +165,7 @@ class StoppedThreads:
 
     def __exit__(self, *_: object) -> None:
         for tid, status in self._held_stops.items():
-            self._answer(tid, status)
+            self._handle_status(tid, status)
         self._held_stops.clear()
 
     def positions(self) -> dict[int, ThreadPosition]:
@@ -172,20 +174,24 @@ class StoppedThreads:
         Raises Refusal if a thread cannot be stopped.
         """
         positions: dict[int, ThreadPosition] = {}
-        for _ in range(50):
-            fresh = [t for t in tasks(self.pid) if t not in self._held_stops and t not in self._finished]
-            asleep = {t: position for t in fresh if (position := blocked_position(t))}
-            running = [t for t in fresh if t not in asleep]
-            positions = asleep
+        for _ in range(50):  # repeat, because threads may wake up or be created meanwhile
+            not_held = [
+                thread
+                for thread in tasks(self.pid)
+                if thread not in self._held_stops and thread not in self._finished
+            ]
+            blocked = {thread: position for thread in not_held if (position := blocked_position(thread))}
+            running = [thread for thread in not_held if thread not in blocked]
+            positions = blocked
             if not running:
                 break
-            awake = []
+            interrupted = []
             for tid in running:
                 if not blocked_position(tid):  # check again, to avoid EINTR in a call that just blocked
                     self._interrupt(tid)
-                    awake.append(tid)
-            for tid in awake:
-                self._await(tid)
+                    interrupted.append(tid)
+            for tid in interrupted:
+                self._wait_for_stop(tid)
         for tid in self._held_stops:
             positions[tid] = registers(tid).position
         return positions
@@ -201,11 +207,12 @@ class StoppedThreads:
 
     def move(self, tid: int, ip: int) -> None:
         """Set the instruction pointer of a held thread."""
-        now = registers(tid)
-        now.set_ip(ip)
-        set_register_set(tid, _GENERAL, now)
+        thread_registers = registers(tid)
+        thread_registers.set_ip(ip)
+        set_register_set(tid, _NT_PRSTATUS, thread_registers)
 
     def _interrupt(self, tid: int) -> None:
+        """Request a ptrace stop of the thread, or record that it has exited."""
         try:
             ptrace(INTERRUPT, tid)
         except OSError as e:
@@ -214,7 +221,8 @@ class StoppedThreads:
             if not self._collect(tid):
                 self._finished.add(tid)
 
-    def _await(self, tid: int) -> None:
+    def _wait_for_stop(self, tid: int) -> None:
+        """Wait until an interrupted thread stops or exits. Raises Refusal after ``STOP_TIMEOUT_S``."""
         start = time.monotonic()
         tries = 0
         while tid not in self._finished and not self._collect(tid):
@@ -230,19 +238,20 @@ class StoppedThreads:
     def _collect(self, tid: int) -> bool:
         """Collect a pending stop or exit of the thread; return whether there was one."""
         try:
-            got, status = os.waitpid(tid, WALL | os.WNOHANG)
+            waited_tid, status = os.waitpid(tid, WALL | os.WNOHANG)
         except ChildProcessError:
             self._finished.add(tid)
             return True
-        if got != tid:
+        if waited_tid != tid:
             return False
         if os.WIFSTOPPED(status):
             self._held_stops[tid] = status
+            # This status identifies the stop that PTRACE_INTERRUPT caused.
             if status >> 16 == EVENT_STOP and os.WSTOPSIG(status) == signal.SIGTRAP:
                 _restart_interrupted_call(tid)
         else:
             self._finished.add(tid)
-            self._answer(tid, status)
+            self._handle_status(tid, status)
         return True
 
     def _never_stops(self, tid: int) -> bool:
@@ -256,39 +265,40 @@ class StoppedThreads:
         The thread ends up held and paused as before. Pending signals are requeued with tgkill, which loses
         their sender.
         """
-        waiting: list[int] = []
-        for _ in range(_STEPS):
+        intercepted_signals: list[int] = []
+        for _ in range(_MAX_SINGLE_STEPS):
             if not inside(registers(tid).position):
                 ptrace(INTERRUPT, tid)
                 ptrace(CONT, tid)
                 break
             ptrace(SINGLESTEP, tid)
-            if not self._stops_again(tid, waiting):
+            if not self._stops_again(tid, intercepted_signals):
                 return True
         else:  # the vDSO retries until the kernel's time data is stable; single steps are too slow
             ptrace(CONT, tid)
-            time.sleep(_MOMENT_S)
+            time.sleep(_FREE_RUN_S)
             ptrace(INTERRUPT, tid)
-        while self._stops_again(tid, waiting) and self._held_stops[tid] >> 16 != EVENT_STOP:
+        # Resume the thread past any other stops, until it reaches the stop requested above.
+        while self._stops_again(tid, intercepted_signals) and self._held_stops[tid] >> 16 != EVENT_STOP:
             ptrace(CONT, tid)
-        for number in waiting:
-            _libc.syscall(current_architecture().tgkill, self.pid, tid, number)
+        for signum in intercepted_signals:
+            _libc.syscall(current_architecture().tgkill, self.pid, tid, signum)
         return tid not in self._held_stops or not inside(registers(tid).position)
 
-    def _stops_again(self, tid: int, waiting: list[int]) -> bool:
+    def _stops_again(self, tid: int, intercepted_signals: list[int]) -> bool:
         """Wait for a resumed thread to stop; return False if it exited.
 
-        Intercepted signals are appended to ``waiting``.
+        Intercepted signals are appended to ``intercepted_signals``.
         """
         _, status = os.waitpid(tid, WALL)
         if not os.WIFSTOPPED(status):
             del self._held_stops[tid]
             self._finished.add(tid)
-            self._answer(tid, status)
+            self._handle_status(tid, status)
             return False
         self._held_stops[tid] = status
         if status >> 16 == 0 and os.WSTOPSIG(status) != signal.SIGTRAP:
-            waiting.append(os.WSTOPSIG(status))
+            intercepted_signals.append(os.WSTOPSIG(status))
         return True
 
 
@@ -298,12 +308,13 @@ def _restart_interrupted_call(tid: int) -> None:
     The call restarts with its full timeout. It is not restarted if a signal is pending, because the signal
     would have interrupted it anyway.
     """
-    now = registers(tid)
-    if not _has_pending_signals(tid) and current_architecture().again(tid, now):
-        set_register_set(tid, _GENERAL, now)
+    thread_registers = registers(tid)
+    if not _has_pending_signals(tid) and current_architecture().again(tid, thread_registers):
+        set_register_set(tid, _NT_PRSTATUS, thread_registers)
 
 
 def _has_pending_signals(tid: int) -> bool:
+    """Return whether an unblocked signal is pending for the thread or its process."""
     pending = int(status_field(tid, "SigPnd") or "0", 16) | int(status_field(tid, "ShdPnd") or "0", 16)
     return bool(pending & ~int(status_field(tid, "SigBlk") or "0", 16))
 
@@ -319,12 +330,12 @@ def seize(tid: int) -> bool:
     except OSError as e:
         if e.errno == errno.ESRCH or status_field(tid, "State")[:1] in ("", "Z", "X"):
             return False
-        other = status_field(tid, "TracerPid")
-        if other == str(threading.get_native_id()):  # auto-attached; its first stop is not yet handled
+        tracer_pid = status_field(tid, "TracerPid")
+        if tracer_pid == str(threading.get_native_id()):  # auto-attached; its first stop is not yet handled
             return True
-        if other not in ("", "0"):
-            name = status_field(int(other), "Name") or "unknown"
-            raise Refusal(f"it is already being traced by process {other} ({name})") from None
+        if tracer_pid not in ("", "0"):
+            name = status_field(int(tracer_pid), "Name") or "unknown"
+            raise Refusal(f"it is already being traced by process {tracer_pid} ({name})") from None
         raise Refusal(
             f"ptrace was denied ({e.strerror}); run as the same user, or with CAP_SYS_PTRACE"
         ) from None

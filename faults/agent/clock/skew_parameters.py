@@ -36,7 +36,7 @@ class Line:
     @classmethod
     def read(cls, values: Mapping[str, object]) -> Line:
         """Parse the protocol dictionary. Omitted fields are 0; an invalid field raises Refusal."""
-        unknown = set(values) - {f.name for f in fields(cls)}
+        unknown = set(values) - {field.name for field in fields(cls)}
         if unknown:
             raise Refusal(f"unknown clock skew parameter {min(unknown)!r}")
         numbers: dict[str, int] = {}
@@ -54,10 +54,11 @@ class Line:
 
     def correction(self, elapsed: int) -> int:
         """Return the ns added by drift and strobe, ``elapsed`` (signed) ns after ``ref_ns``."""
-        added = (elapsed * self.rate_q32) >> 32
+        added_ns = (elapsed * self.rate_q32) >> 32
+        # The strobe applies in odd half periods.
         if self.strobe_half_ns and (abs(elapsed) // self.strobe_half_ns) & 1:
-            added += self.strobe_ns
-        return added
+            added_ns += self.strobe_ns
+        return added_ns
 
     def fake(self, true_ns: int) -> int:
         """Return the skewed time in ns when the real CLOCK_REALTIME is ``true_ns``."""
@@ -69,15 +70,23 @@ class Line:
 
     def pack(self, tai_ahead_ns: int = 0) -> bytes:
         """Encode a 64-byte parameter block. ``tai_ahead_ns`` is CLOCK_TAI - CLOCK_REALTIME."""
-        curved = 1 if self.rate_q32 or (self.strobe_half_ns and self.strobe_ns) else 0
-        seconds, rest = divmod(self.offset_ns, SECOND)
-        half = self.strobe_half_ns
+        varies_over_time = 1 if self.rate_q32 or (self.strobe_half_ns and self.strobe_ns) else 0
+        seconds, nanoseconds = divmod(self.offset_ns, SECOND)
+        half_period_ns = self.strobe_half_ns
         return BLOCK.pack(
-            curved, 0, seconds, rest, self.ref_ns, self.rate_q32, half, self.strobe_ns, tai_ahead_ns
+            varies_over_time,
+            0,
+            seconds,
+            nanoseconds,
+            self.ref_ns,
+            self.rate_q32,
+            half_period_ns,
+            self.strobe_ns,
+            tai_ahead_ns,
         )
 
     @classmethod
     def unpack(cls, block: bytes) -> Line:
         """Decode a parameter block; the inverse of ``pack``."""
-        _, _, seconds, rest, ref, rate, half, strobe, _ = BLOCK.unpack(block)
-        return cls(seconds * SECOND + rest, rate, ref, half, strobe)
+        _, _, seconds, nanoseconds, ref_ns, rate_q32, half_period_ns, strobe_ns, _ = BLOCK.unpack(block)
+        return cls(seconds * SECOND + nanoseconds, rate_q32, ref_ns, half_period_ns, strobe_ns)

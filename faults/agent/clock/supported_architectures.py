@@ -20,6 +20,6 @@ def current_architecture() -> Architecture:
     """Return the architecture of this process. Raises Refusal if it is unsupported."""
     name = platform.machine()
     if name not in ARCHITECTURES or struct.calcsize("P") != 8:
-        able = " or ".join(machine.name for machine in ARCHITECTURES.values())
-        raise Refusal(f"clock skew requires a 64-bit program on {able}, not {name}")
+        supported_names = " or ".join(architecture.name for architecture in ARCHITECTURES.values())
+        raise Refusal(f"clock skew requires a 64-bit program on {supported_names}, not {name}")
     return ARCHITECTURES[name]

@@ -46,19 +46,19 @@ class TracedNode:
         self.line = line
         self.processes: dict[int, Target | None] = {}  # None: traced, but cannot be patched
         self.refused: dict[int, str] = {}
-        self._threads: dict[int, int] = {}
+        self._pid_by_tid: dict[int, int] = {}
 
     # -- requests from the service
 
     def traces(self, tid: int) -> bool:
         """Return whether this node's tracer is known to trace the thread."""
-        return tid in self._threads
+        return tid in self._pid_by_tid
 
     def unpatched_pids(self) -> list[int]:
         """Return the pids that should be skewed but whose patch another process has removed."""
         pids = []
         for pid, target in self.processes.items():
-            with contextlib.suppress(ProcessGone, Refusal):  # Gone: an exec, after which it is patched again
+            with contextlib.suppress(ProcessGone, Refusal):  # after an exec, it is patched again anyway
                 if self.line and target and not (target.patched() and target.has_jumps()):
                     pids.append(pid)
         return pids
@@ -69,7 +69,10 @@ class TracedNode:
         self._apply_skew(pid)
 
     def update(self, pid: int, line: Line) -> None:
-        """Change the skew of a traced process. Raises Refusal or ProcessGone."""
+        """Change the skew of a traced process. Raises Refusal or ProcessGone.
+
+        ``line`` holds the new skew parameters.
+        """
         self.line = line
         self._apply_skew(pid)
 
@@ -91,32 +94,32 @@ class TracedNode:
             if target:
                 target.close()
         self.processes.clear()
-        self._threads.clear()
+        self._pid_by_tid.clear()
 
     # -- ptrace stops
 
     def handle_status(self, tid: int, status: int) -> None:
         """Handle a thread's wait status, then let the thread continue as if it were not traced."""
         if not os.WIFSTOPPED(status):
-            self._forget(tid)
+            self._forget_thread(tid)
             return
-        event, number = status >> 16, os.WSTOPSIG(status)
+        event, stop_signal = status >> 16, os.WSTOPSIG(status)
         with contextlib.suppress(ProcessLookupError):
             if event == EVENT_EXEC:
-                self._forget_all(tid)
-                self._threads[tid] = tid
+                self._forget_process(tid)
+                self._pid_by_tid[tid] = tid
                 self._patch_stopped(tid)
-            elif tid not in self._threads:
+            elif tid not in self._pid_by_tid:
                 self._register_child(tid)
-            if event == EVENT_STOP and number != signal.SIGTRAP:
+            if event == EVENT_STOP and stop_signal != signal.SIGTRAP:
                 ptrace(LISTEN, tid)  # group-stop: stay stopped until SIGCONT
             else:
-                ptrace(CONT, tid, 0, 0 if event else number)
+                ptrace(CONT, tid, 0, 0 if event else stop_signal)  # deliver the signal, if it was one
 
     def _register_child(self, tid: int) -> None:
         """Register an automatically attached thread or process at its first stop."""
         pid = int(status_field(tid, "Tgid") or 0)
-        self._threads[tid] = pid or tid
+        self._pid_by_tid[tid] = pid or tid
         if pid == tid and pid not in self.processes:
             self._patch_stopped(pid)
 
@@ -130,28 +133,30 @@ class TracedNode:
             else:
                 self._apply_skew(pid, still=True)
 
-    def _forget(self, tid: int) -> None:
-        pid = self._threads.pop(tid, tid)
+    def _forget_thread(self, tid: int) -> None:
+        """Forget a thread that has exited, and its whole process if it was the main thread."""
+        pid = self._pid_by_tid.pop(tid, tid)
         if pid == tid:
-            self._forget_all(pid)
+            self._forget_process(pid)
 
-    def _forget_all(self, pid: int) -> None:
+    def _forget_process(self, pid: int) -> None:
+        """Forget a process and all its threads, and close its memory file."""
         target = self.processes.pop(pid, None)
         self.refused.pop(pid, None)
         if target:
             target.close()
-        for tid in [t for t, p in self._threads.items() if p == pid]:
-            del self._threads[tid]
+        for tid in [thread for thread, owner_pid in self._pid_by_tid.items() if owner_pid == pid]:
+            del self._pid_by_tid[tid]
 
     def _seize(self, pid: int) -> None:
         """Attach to every thread. New threads attach automatically or are found in the next pass."""
-        while fresh := [t for t in tasks(pid) if self._threads.get(t) != pid]:
-            for tid in fresh:
+        while untraced := [thread for thread in tasks(pid) if self._pid_by_tid.get(thread) != pid]:
+            for tid in untraced:
                 if seize(tid):
-                    self._threads[tid] = pid
+                    self._pid_by_tid[tid] = pid
                 elif status_field(tid, "State")[:1] in ("Z", "X"):
-                    self._threads[tid] = pid  # zombie leader of a live thread group
-        if pid not in self._threads.values():
+                    self._pid_by_tid[tid] = pid  # zombie leader of a live thread group
+        if pid not in self._pid_by_tid.values():
             raise ProcessGone
 
     # -- patching
@@ -178,21 +183,26 @@ class TracedNode:
             self.processes[pid] = None
             raise
         except ProcessGone:
-            self._forget_all(pid)
+            self._forget_process(pid)
             raise
         self.processes[pid] = target
         self.refused.pop(pid, None)
 
-    def _install(self, pid: int, target: Target, line: Line, still: bool) -> None:
+    def _install(self, pid: int, target: Target, skew: Line, only_thread_stopped: bool) -> None:
+        """Write the skew parameters, and the injected code and entry jumps where they are missing.
+
+        ``only_thread_stopped`` means that the jumps can be written without stopping threads. Raises Refusal
+        or ProcessGone.
+        """
         if target.patched():
-            target.update(line)
+            target.update(skew)
             if target.has_jumps():
                 return
-        if target.check():
-            target.update(line)
+        if target.check():  # the injected code is already present
+            target.update(skew)
         else:
-            target.write_blob(line)
-        if still:
+            target.write_blob(skew)
+        if only_thread_stopped:
             target.install_jumps()
             return
         for _ in self._attempts():
@@ -206,17 +216,19 @@ class TracedNode:
         No thread may be executing the overwritten bytes or return to them from a signal handler. Stopped
         threads are moved to the trampoline if possible.
         """
-        inside = {target.base + old: new for old, new in patch_plan().inside.items()}
-        with StoppedThreads(pid, self.handle_status) as hold:
-            positions = hold.positions()
+        relocated_offsets = {
+            target.base + old_offset: new_offset for old_offset, new_offset in patch_plan().inside.items()
+        }
+        with StoppedThreads(pid, self.handle_status) as stopped:
+            positions = stopped.positions()
             for tid, position in positions.items():
-                if any(frame.ip in inside for frame in signal_frames(target, position.sp)):
+                if any(frame.ip in relocated_offsets for frame in signal_frames(target, position.sp)):
                     return False
-                if position.ip in inside:
-                    new = inside[position.ip]
-                    if new is None or not hold.is_held(tid):
+                if position.ip in relocated_offsets:
+                    new_offset = relocated_offsets[position.ip]
+                    if new_offset is None or not stopped.is_held(tid):
                         return False
-                    hold.move(tid, target.base + new)
+                    stopped.move(tid, target.base + new_offset)
             target.install_jumps()
             return True
 
@@ -224,29 +236,33 @@ class TracedNode:
         """Remove the entry jumps, then erase the injected code once each thread has been seen outside it.
 
         Without the jumps, no thread can enter the injected code again.
-        """
-        extent, size = target.extent(), len(patch_plan().image)
 
-        def inside(position: ThreadPosition) -> bool:
-            return in_blob(target, extent, size, position)
+        ``still`` means that the process's only thread is stopped.
+        """
+        extent, vdso_size = target.extent(), len(patch_plan().image)
+
+        def is_in_blob(position: ThreadPosition) -> bool:
+            return in_blob(target, extent, vdso_size, position)
 
         if still:
             target.remove_jumps()
             target.wipe()
             return
-        cleared: set[int] = set()
+        seen_outside: set[int] = set()
         for attempt in self._attempts():
-            with StoppedThreads(pid, self.handle_status) as hold:
-                positions = hold.positions()
+            with StoppedThreads(pid, self.handle_status) as stopped:
+                positions = stopped.positions()
                 if attempt == 0:
                     target.remove_jumps()
                 for tid, position in positions.items():
-                    if tid not in cleared and (
-                        not inside(position)
-                        or (hold.is_held(tid) and hold.paused(tid) and hold.step_out(tid, inside))
+                    if tid not in seen_outside and (
+                        not is_in_blob(position)
+                        or (
+                            stopped.is_held(tid) and stopped.paused(tid) and stopped.step_out(tid, is_in_blob)
+                        )
                     ):
-                        cleared.add(tid)
-                if cleared >= positions.keys():
+                        seen_outside.add(tid)
+                if seen_outside >= positions.keys():
                     target.wipe()
                     return
         raise Refusal(
@@ -260,19 +276,20 @@ class TracedNode:
         attempts. Ptrace stops are handled during the backoff; otherwise a thread that receives many signals
         would never advance.
         """
-        end, pause, count = time.monotonic() + STOP_TIMEOUT_S, 0.001, 0
+        deadline, backoff_s, attempt = time.monotonic() + STOP_TIMEOUT_S, 0.001, 0
         while True:
-            yield count
-            count += 1
-            until = time.monotonic() + pause
-            if until > end and count > _TRIES:
+            yield attempt
+            attempt += 1
+            retry_at = time.monotonic() + backoff_s
+            if retry_at > deadline and attempt > _TRIES:
                 return
-            while time.monotonic() < until:
+            while time.monotonic() < retry_at:
                 self._handle_pending()
                 time.sleep(0.0001)
-            pause = min(pause * 1.5, 0.05)
+            backoff_s = min(backoff_s * 1.5, 0.05)
 
     def _handle_pending(self) -> None:
+        """Handle all pending ptrace stops and exits of this thread's tracees, without blocking."""
         while True:
             try:
                 tid, status = os.waitpid(-1, WALL | WNOTHREAD | os.WNOHANG)

@@ -31,7 +31,7 @@ from faults.agent.clock.vdso_patch import Target, available
 from faults.agent.monitor.process_state import AUXILIARY
 
 _ROUNDS = 100
-_LOOKS, _TRIES, _LOOK_AGAIN_S = 60, 12, 0.001
+_TOTAL_RETRIES, _RETRIES_PER_PROCESS, _RETRY_DELAY_S = 60, 12, 0.001
 
 
 @dataclass
@@ -55,10 +55,10 @@ class TracerService:
         self.able, self.why = available()
         self._mirror = Mirror() if self.able else None
         self._nodes: dict[str, ClockedNode] = {}
-        self._census: dict[int, list[int]] = {}
-        self._glanced = 0.0
-        self._home = _namespace(os.getpid())
-        self._never = {os.getpid(), os.getppid(), self._mirror.pid if self._mirror else 0}
+        self._pids_by_namespace: dict[int, list[int]] = {}
+        self._scanned_at = 0.0
+        self._own_namespace = _namespace(os.getpid())
+        self._excluded_pids = {os.getpid(), os.getppid(), self._mirror.pid if self._mirror else 0}
 
     # -- requests
 
@@ -66,59 +66,66 @@ class TracerService:
         self, node: str, inode: int, line: Line | None, pids: Iterable[int] | None = None
     ) -> dict[str, Any]:
         """Apply the skew to all processes of the node, or restore them if ``line`` is None."""
-        known = self._nodes.setdefault(node, ClockedNode())
-        known.inode = inode
-        known.pids = None if pids is None else frozenset(pids)
-        put_back = known.follower.unpatched_pids() if known.follower else []
-        return {**self._set(node, known, line), "put_back": put_back}
+        node_state = self._nodes.setdefault(node, ClockedNode())
+        node_state.inode = inode
+        node_state.pids = None if pids is None else frozenset(pids)
+        unpatched_pids = node_state.follower.unpatched_pids() if node_state.follower else []
+        return {**self._set(node, node_state, line), "put_back": unpatched_pids}
 
-    def _set(self, node: str, known: ClockedNode, line: Line | None) -> dict[str, Any]:
-        if line is None:
-            return self._release(known)
-        if known.inode == self._home and known.pids is None:
+    def _set(self, node: str, node_state: ClockedNode, skew: Line | None) -> dict[str, Any]:
+        """Update the processes that are already traced, then attach to new ones until no more appear."""
+        if skew is None:
+            return self._release(node_state)
+        if node_state.inode == self._own_namespace and node_state.pids is None:
             raise Refusal(
                 f"{node} shares the agent's own network namespace, so its processes cannot be identified"
             )
-        follower, tracer = self._traced_node(known, line)
+        traced_node, tracer = self._traced_node(node_state, skew)
         problems = tracer.call(
-            partial(_for_each_pid, follower.processes, partial(follower.update, line=line))
+            partial(_for_each_pid, traced_node.processes, partial(traced_node.update, line=skew))
         )
         for attempt in range(_ROUNDS):
-            processes = self._processes(known, lately=attempt == 0)
-            fresh = [p for p in processes if p not in follower.processes and p not in problems]
-            if attempt and not fresh:
+            processes = self._processes(node_state, lately=attempt == 0)
+            new_pids = [
+                candidate
+                for candidate in processes
+                if candidate not in traced_node.processes and candidate not in problems
+            ]
+            if attempt and not new_pids:
                 break
-            for pid in fresh:
-                problems.update(tracer.call(partial(_for_each_pid, [pid], follower.attach)))
+            for pid in new_pids:
+                problems.update(tracer.call(partial(_for_each_pid, [pid], traced_node.attach)))
             self.pump()
         else:
             problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
-        return self._build_reply(follower, line, problems)
+        return self._build_reply(traced_node, skew, problems)
 
     def adopt(self, node: str, pid: int, line: Line) -> dict[str, Any]:
         """Trace and patch one process that is waiting to exec."""
-        known = self._nodes.setdefault(node, ClockedNode())
-        where = _namespace(pid)
-        known.inode = known.inode or (where if where != self._home else 0)
-        follower, tracer = self._traced_node(known, line)
-        problems = tracer.call(partial(_for_each_pid, [pid], follower.attach))
-        if pid not in follower.processes and not problems:
+        node_state = self._nodes.setdefault(node, ClockedNode())
+        namespace_inode = _namespace(pid)
+        node_state.inode = node_state.inode or (
+            namespace_inode if namespace_inode != self._own_namespace else 0
+        )
+        traced_node, tracer = self._traced_node(node_state, line)
+        problems = tracer.call(partial(_for_each_pid, [pid], traced_node.attach))
+        if pid not in traced_node.processes and not problems:
             problems[pid] = "the process has exited"
-        return self._build_reply(follower, line, problems, only=pid)
+        return self._build_reply(traced_node, line, problems, only=pid)
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
         """Measure the current clock offset of each process of the node."""
         tracked = self._nodes.get(node, ClockedNode())
-        follower = tracked.follower
+        traced_node = tracked.follower
         selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
-        node_pids = sorted({*self._processes(selection), *(follower.processes if follower else ())})
-        return self._measure_with_retry(node_pids, follower.line if follower else None)
+        node_pids = sorted({*self._processes(selection), *(traced_node.processes if traced_node else ())})
+        return self._measure_with_retry(node_pids, traced_node.line if traced_node else None)
 
     def close(self) -> dict[str, Any]:
         """Restore the clocks of all nodes."""
         problems, pids = [], []
-        for known in self._nodes.values():
-            result = self._release(known)
+        for node_state in self._nodes.values():
+            result = self._release(node_state)
             problems += result["problems"]
             pids += result["pids"]
         return {"pids": pids, "offset_ns": [], "problems": problems, "restored": not problems}
@@ -145,76 +152,105 @@ class TracerService:
                 node.tracer.call(partial(node.follower.handle_status, tid, status))
 
     def _owner(self, tid: int) -> ClockedNode | None:
+        """Return the node whose tracer thread traces ``tid``, or None."""
         for node in self._nodes.values():
             if node.follower and node.follower.traces(tid):
                 return node
-        tracer = status_field(tid, "TracerPid")
-        return next((n for n in self._nodes.values() if n.tracer and str(n.tracer.tid) == tracer), None)
+        tracer_tid = status_field(tid, "TracerPid")
+        return next(
+            (
+                candidate
+                for candidate in self._nodes.values()
+                if candidate.tracer and str(candidate.tracer.tid) == tracer_tid
+            ),
+            None,
+        )
 
     # -- internals
 
-    def _traced_node(self, known: ClockedNode, line: Line) -> tuple[TracedNode, Tracer]:
+    def _traced_node(self, node_state: ClockedNode, skew: Line) -> tuple[TracedNode, Tracer]:
+        """Return the node's traced processes and its tracer thread, creating both on first use.
+
+        Sets the skew for processes that are patched from now on. Raises Refusal if the host lacks support.
+        """
         if not self.able:
             raise Refusal(self.why)
-        if known.follower is None or known.tracer is None:
-            known.follower, known.tracer = TracedNode(line), Tracer()
-        known.follower.line = line
-        return known.follower, known.tracer
+        if node_state.follower is None or node_state.tracer is None:
+            node_state.follower, node_state.tracer = TracedNode(skew), Tracer()
+        node_state.follower.line = skew
+        return node_state.follower, node_state.tracer
 
-    def _processes(self, known: ClockedNode, *, lately: bool = False) -> list[int]:
-        """Return the node's live pids: those given explicitly, otherwise those in its namespace."""
-        if known.pids is None:
-            return self._members(known.inode, lately=lately)
-        return [p for p in sorted(known.pids - self._never) if _namespace(p)]
+    def _processes(self, node_state: ClockedNode, *, lately: bool = False) -> list[int]:
+        """Return the node's live pids: those given explicitly, otherwise those in its namespace.
+
+        ``lately`` accepts a recent scan of /proc instead of a new one.
+        """
+        if node_state.pids is None:
+            return self._members(node_state.inode, lately=lately)
+        return [pid for pid in sorted(node_state.pids - self._excluded_pids) if _namespace(pid)]
 
     def _members(self, inode: int, *, lately: bool = False) -> list[int]:
         """Return the pids in a network namespace. ``lately`` accepts a scan up to 0.1 s old."""
-        if not lately or time.monotonic() - self._glanced > 0.1:
-            self._census.clear()
+        if not lately or time.monotonic() - self._scanned_at > 0.1:
+            self._pids_by_namespace.clear()
             for name in os.listdir("/proc"):
-                if name.isdigit() and (where := _namespace(int(name))):
-                    self._census.setdefault(where, []).append(int(name))
-            self._glanced = time.monotonic()
-        return [p for p in self._census.get(inode, ()) if p not in self._never and not _is_auxiliary(p)]
+                if name.isdigit() and (namespace_inode := _namespace(int(name))):
+                    self._pids_by_namespace.setdefault(namespace_inode, []).append(int(name))
+            self._scanned_at = time.monotonic()
+        return [
+            pid
+            for pid in self._pids_by_namespace.get(inode, ())
+            if pid not in self._excluded_pids and not _is_auxiliary(pid)
+        ]
 
     def _build_reply(
-        self, follower: TracedNode, line: Line, problems: dict[int, str], only: int | None = None
+        self, traced_node: TracedNode, skew: Line, problems: dict[int, str], only: int | None = None
     ) -> dict[str, Any]:
-        pids = [p for p in follower.processes if only in (None, p)]
-        rows = self._measure_with_retry(pids, line)
+        """Measure the traced processes (or just the pid ``only``) and build the reply, with any problems."""
+        pids = [traced_pid for traced_pid in traced_node.processes if only in (None, traced_pid)]
+        rows = self._measure_with_retry(pids, skew)
         for row in rows:
             if not row["covered"]:
                 problems.setdefault(row["pid"], row["why"])
-        for pid, text in follower.refused.items():
+        for pid, message in traced_node.refused.items():
             if only in (None, pid):
-                problems.setdefault(pid, text)
+                problems.setdefault(pid, message)
         return {
             "pids": pids,
-            "offset_ns": [[r["pid"], r["offset_ns"]] for r in rows if r["offset_ns"] is not None],
-            "expected_ns": [[r["pid"], r["expected_ns"]] for r in rows if r["offset_ns"] is not None],
-            "problems": [_process_message(pid, text) for pid, text in problems.items()],
+            "offset_ns": [
+                [measured["pid"], measured["offset_ns"]]
+                for measured in rows
+                if measured["offset_ns"] is not None
+            ],
+            "expected_ns": [
+                [measured["pid"], measured["expected_ns"]]
+                for measured in rows
+                if measured["offset_ns"] is not None
+            ],
+            "problems": [_process_message(pid, message) for pid, message in problems.items()],
             "restored": False,
         }
 
-    def _measure_with_retry(self, pids: Iterable[int], line: Line | None) -> list[dict[str, Any]]:
+    def _measure_with_retry(self, pids: Iterable[int], skew: Line | None) -> list[dict[str, Any]]:
         """Measure the processes, retrying briefly for those that do not show the expected offset.
 
         A process in the middle of an exec or fork is not patched until its ptrace stop is handled. Retries
-        are limited per process (``_TRIES``) and in total (``_LOOKS``).
+        are limited per process (``_RETRIES_PER_PROCESS``) and in total (``_TOTAL_RETRIES``).
         """
-        rows, total_retries = [], _LOOKS
+        rows, total_retries = [], _TOTAL_RETRIES
         for pid in pids:
-            row, retries = self._measure(pid, line), _TRIES
-            while row and line and not offset_matches(row) and retries and total_retries:
+            row, retries = self._measure(pid, skew), _RETRIES_PER_PROCESS
+            while row and skew and not offset_matches(row) and retries and total_retries:
                 retries, total_retries = retries - 1, total_retries - 1
-                time.sleep(_LOOK_AGAIN_S)
+                time.sleep(_RETRY_DELAY_S)
                 self.pump()
-                row = self._measure(pid, line)
+                row = self._measure(pid, skew)
             if row:
                 rows.append(row)
         return rows
 
-    def _measure(self, pid: int, line: Line | None) -> dict[str, Any] | None:
+    def _measure(self, pid: int, skew: Line | None) -> dict[str, Any] | None:
+        """Return a process's measured and expected clock offsets, or None if it has exited."""
         row: dict[str, Any] = {"pid": pid, "offset_ns": None, "error_ns": None, "covered": False, "why": ""}
         try:
             if self._mirror is None:
@@ -227,7 +263,7 @@ class TracerService:
         except Refusal as e:
             return row | {"why": str(e), "expected_ns": None}
         row |= {"offset_ns": reading.offset_ns, "error_ns": reading.error_ns, "covered": True}
-        row["expected_ns"] = line.error(reading.at_ns) if line else 0
+        row["expected_ns"] = skew.error(reading.at_ns) if skew else 0
         if not uses_vdso(pid):
             row |= {"offset_ns": 0, "covered": False}
             row["why"] = (
@@ -235,50 +271,57 @@ class TracerService:
             )
         return row
 
-    def _release(self, known: ClockedNode) -> dict[str, Any]:
-        done: set[int] = set()
+    def _release(self, node_state: ClockedNode) -> dict[str, Any]:
+        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs."""
+        handled_pids: set[int] = set()
         problems: dict[int, str] = {}
         for _ in range(_ROUNDS):
-            victims = [p for p in self._patched(known) if p not in problems]
-            if not victims:
+            patched_pids = [
+                candidate for candidate in self._patched_pids(node_state) if candidate not in problems
+            ]
+            if not patched_pids:
                 break
-            if known.follower is None or known.tracer is None:
-                known.follower, known.tracer = TracedNode(None), Tracer()
-            follower = known.follower
-            follower.line = None
-            problems.update(known.tracer.call(partial(_for_each_pid, victims, follower.restore)))
-            done.update(victims)
+            if node_state.follower is None or node_state.tracer is None:
+                node_state.follower, node_state.tracer = TracedNode(None), Tracer()
+            traced_node = node_state.follower
+            traced_node.line = None
+            problems.update(node_state.tracer.call(partial(_for_each_pid, patched_pids, traced_node.restore)))
+            handled_pids.update(patched_pids)
             self.pump()
         else:
             problems[0] = (
                 f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
             )
-        if known.follower and known.tracer:
-            known.tracer.call(known.follower.close)
-            known.tracer.end()
-        known.follower = known.tracer = None
-        for pid in done - problems.keys():
+        if node_state.follower and node_state.tracer:
+            node_state.tracer.call(node_state.follower.close)
+            node_state.tracer.end()
+        node_state.follower = node_state.tracer = None
+        for pid in handled_pids - problems.keys():
             with contextlib.suppress(ProcessGone, Refusal), Target(pid) as target:
                 if not target.untouched():
                     problems[pid] = "its vDSO differs from the kernel's original"
-        texts = [_process_message(pid, text) for pid, text in problems.items()]
-        return {"pids": sorted(done), "offset_ns": [], "problems": texts, "restored": not problems}
+        messages = [_process_message(pid, text) for pid, text in problems.items()]
+        return {"pids": sorted(handled_pids), "offset_ns": [], "problems": messages, "restored": not problems}
 
-    def _patched(self, known: ClockedNode) -> Iterator[int]:
+    def _patched_pids(self, node_state: ClockedNode) -> Iterator[int]:
+        """Yield the pids of the node's processes whose vDSO is patched."""
         if not self.able:
             return
-        for pid in {*self._processes(known), *(known.follower.processes if known.follower else ())}:
+        for pid in {
+            *self._processes(node_state),
+            *(node_state.follower.processes if node_state.follower else ()),
+        }:
             with contextlib.suppress(ProcessGone, Refusal), Target(pid) as target:
                 if target.patched():
                     yield pid
 
 
-def _for_each_pid(pids: Iterable[int], act: Callable[[int], None]) -> dict[int, str]:
-    """Call ``act`` for each pid and return the errors by pid, ignoring processes that exited."""
+def _for_each_pid(pids: Iterable[int], action: Callable[[int], None]) -> dict[int, str]:
+    """Call ``action`` for each pid and return the errors by pid, ignoring processes that exited."""
     problems = {}
     for pid in list(pids):
         try:
-            act(pid)
+            action(pid)
         except Refusal as e:
             problems[pid] = str(e)
         except (ProcessGone, ProcessLookupError):
@@ -289,6 +332,7 @@ def _for_each_pid(pids: Iterable[int], act: Callable[[int], None]) -> dict[int, 
 
 
 def _process_message(pid: int, text: str) -> str:
+    """Prefix a message with the process's pid and name. Pid 0 stands for the node as a whole."""
     name = status_field(pid, "Name") if pid else ""
     return f"process {pid} ({name}): {text}" if name else f"process {pid}: {text}" if pid else text
 
@@ -303,6 +347,7 @@ def _is_auxiliary(pid: int) -> bool:
 
 
 def _namespace(pid: int) -> int:
+    """Return the inode of a process's network namespace, or 0 if it cannot be read."""
     try:
         return os.stat(f"/proc/{pid}/ns/net").st_ino
     except OSError:
@@ -314,35 +359,36 @@ def _namespace(pid: int) -> int:
 
 def run(requests: socket.socket, parent: int) -> None:
     """Serve until the socket closes or ``parent`` (a pidfd) exits, then restore all clocks."""
-    null = os.open("/dev/null", os.O_RDWR)
-    os.dup2(null, 0)  # the client uses the inherited stdin and stdout for its own protocol
-    os.dup2(null, 1)
+    null_fd = os.open("/dev/null", os.O_RDWR)
+    os.dup2(null_fd, 0)  # the client uses the inherited stdin and stdout for its own protocol
+    os.dup2(null_fd, 1)
     close_other_fds(requests.fileno(), parent)
-    for number in (signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
+    for signum in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(signum, signal.SIG_IGN)
     # Each traced process needs a file descriptor.
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
-    wake, woken = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-    ending: list[int] = []
-    signal.signal(signal.SIGTERM, lambda number, _: ending.append(number))
+    wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+    termination_signals: list[int] = []
+    signal.signal(signal.SIGTERM, lambda signum, _: termination_signals.append(signum))
     service = TracerService()
+    # The empty handler makes each ptrace stop wake up select() through the wakeup pipe.
     signal.signal(signal.SIGCHLD, lambda *_: None)
-    signal.set_wakeup_fd(woken, warn_on_full_buffer=False)
+    signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
     pending = b""
     try:
-        while not ending:
-            ready, _, _ = select.select([requests.fileno(), wake, parent], [], [])
-            if wake in ready:
+        while not termination_signals:
+            ready, _, _ = select.select([requests.fileno(), wakeup_read_fd, parent], [], [])
+            if wakeup_read_fd in ready:
                 with contextlib.suppress(BlockingIOError):
-                    os.read(wake, 4096)
+                    os.read(wakeup_read_fd, 4096)
             service.pump()
             if requests.fileno() in ready:
                 data = requests.recv(1 << 16)
                 pending += data
                 while b"\n" in pending:
-                    row, _, pending = pending.partition(b"\n")
-                    requests.sendall(json.dumps(_serve(service, row)).encode() + b"\n")
+                    raw_request, _, pending = pending.partition(b"\n")
+                    requests.sendall(json.dumps(_serve(service, raw_request)).encode() + b"\n")
                 if not data:
                     break
             elif parent in ready:
@@ -354,16 +400,17 @@ def run(requests: socket.socket, parent: int) -> None:
 
 
 def _serve(service: TracerService, raw_request: bytes) -> dict[str, Any]:
+    """Handle one JSON request, and return ``{"ok": result}`` or ``{"error": message}``."""
     try:
         request = json.loads(raw_request)
-        line = Line.read(request["line"]) if request.get("line") is not None else None
+        skew = Line.read(request["line"]) if request.get("line") is not None else None
         node, inode = request.get("node", ""), request.get("inode", 0)
         start = time.monotonic()
         action = request["do"]
         if action == "set":
-            result: Any = service.set(node, inode, line, request.get("pids"))
+            result: Any = service.set(node, inode, skew, request.get("pids"))
         elif action == "adopt":
-            result = service.adopt(node, request["pid"], line or Line())
+            result = service.adopt(node, request["pid"], skew or Line())
         elif action == "measure":
             result = service.measure(node, inode, request.get("pids"))
         elif action == "close":

@@ -44,7 +44,7 @@ class Keeper:
         os.close(parent_pidfd)
         self._socket: socket.socket | None = parent_sock
         self._responses = parent_sock.makefile("rb")
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
 
     def set(
         self,
@@ -59,8 +59,8 @@ class Keeper:
         tracing. For a node that shares its namespace, pass ``pids`` to select those processes instead.
         ``put_back`` in the result lists processes whose patch another process had removed.
         """
-        given = None if line is None else dict(line)
-        result: dict[str, Any] = self._ask(do="set", node=node, inode=netns_inode, line=given, pids=pids)
+        skew = None if line is None else dict(line)
+        result: dict[str, Any] = self._request(do="set", node=node, inode=netns_inode, line=skew, pids=pids)
         return result
 
     def adopt(self, node: str, pid: int, line: Mapping[str, int]) -> dict[str, Any]:
@@ -69,7 +69,7 @@ class Keeper:
         Its later execs and forks are patched before they run. If the node's skew is already active, ``pid``
         may be any process of the node.
         """
-        result: dict[str, Any] = self._ask(do="adopt", node=node, pid=pid, line=dict(line))
+        result: dict[str, Any] = self._request(do="adopt", node=node, pid=pid, line=dict(line))
         return result
 
     def measure(
@@ -82,7 +82,7 @@ class Keeper:
         real clock) or None (unreadable). ``netns_inode`` is needed only if ``set`` was never called for the
         node. ``pids`` is as in ``set``.
         """
-        rows: list[dict[str, Any]] = self._ask(do="measure", node=node, inode=netns_inode, pids=pids)
+        rows: list[dict[str, Any]] = self._request(do="measure", node=node, inode=netns_inode, pids=pids)
         return rows
 
     def alive(self) -> bool:
@@ -102,7 +102,7 @@ class Keeper:
         if self._socket is None:
             return result
         try:
-            result = self._ask(do="close")
+            result = self._request(do="close")
         except Refusal as e:
             result |= {"problems": [str(e)], "restored": False}
         self._responses.close()
@@ -116,18 +116,19 @@ class Keeper:
         """Kill the clock tracer with SIGKILL. Its targets keep running with their current skew."""
         os.kill(self.pid, signal.SIGKILL)
 
-    def _ask(self, **request: object) -> Any:
-        with self._turn:
+    def _request(self, **request: object) -> Any:
+        """Send a request to the clock tracer and wait for its result. Raises Refusal."""
+        with self._lock:
             if self._socket is None:
                 raise Refusal("the clock tracer was closed")
             try:
                 self._socket.sendall(json.dumps(request).encode() + b"\n")
-                row = self._responses.readline()
+                raw_response = self._responses.readline()
             except OSError:
-                row = b""
-            if not row:
+                raw_response = b""
+            if not raw_response:
                 raise Refusal("the clock tracer has exited")
-        answer = json.loads(row)
-        if "error" in answer:
-            raise Refusal(answer["error"])
-        return answer["ok"]
+        response = json.loads(raw_response)
+        if "error" in response:
+            raise Refusal(response["error"])
+        return response["ok"]

@@ -54,6 +54,7 @@ def undo(record: Mapping[str, Any]) -> str | None:
 
 
 def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
+    """Restore the node's clocks in the forked child, and write the problems to ``result_fd`` as JSON."""
     from faults.agent.clock.tracer import TracerService
 
     signal.set_wakeup_fd(-1)
@@ -63,11 +64,17 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     service = TracerService()
     problems = [] if service.able else [service.why]
     for _ in range(_ROUNDS if service.able else 0):
-        patched = _patched_processes(int(record["inode"]))
-        restorable = {p: t for p, t in patched.items() if not t or t == record["keeper"]}
-        untraced = [p for p, tracer in restorable.items() if not tracer]
+        tracer_by_pid = _patched_processes(int(record["inode"]))
+        restorable = {
+            pid: tracer_pid
+            for pid, tracer_pid in tracer_by_pid.items()
+            if not tracer_pid or tracer_pid == record["keeper"]
+        }
+        untraced = [pid for pid, tracer in restorable.items() if not tracer]
         problems = [
-            f"process {p} is still traced by the clock tracer ({t})" for p, t in restorable.items() if t
+            f"process {pid} is still traced by the clock tracer ({tracer_pid})"
+            for pid, tracer_pid in restorable.items()
+            if tracer_pid
         ]
         if not untraced:
             break

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from faults.agent.clock.errors import Refusal
 
 AT_NULL, AT_SYSINFO_EHDR = 0, 33
-_LOAD, _DYNAMIC = 1, 2
+_PT_LOAD, _PT_DYNAMIC = 1, 2
 _DT_HASH, _DT_STRTAB, _DT_SYMTAB, _DT_STRSZ, _DT_GNU_HASH = 4, 5, 6, 10, 0x6FFFFEF5
 _MACHINES = {62: "x86-64", 183: "aarch64"}
 _SYMBOL = struct.Struct("<IBBHQQ")
@@ -34,61 +34,73 @@ def parse(image: bytes) -> Vdso:
     """
     if image[:4] != b"\x7fELF" or len(image) < 64:
         raise Refusal("its vDSO is not an ELF image")
-    machine = struct.unpack_from("<H", image, 18)[0]
-    if image[4] != 2 or machine not in _MACHINES:
+    machine = struct.unpack_from("<H", image, 18)[0]  # e_machine
+    if image[4] != 2 or machine not in _MACHINES:  # class 2 is ELFCLASS64
         raise Refusal(
             f"its vDSO is not built for {' or '.join(_MACHINES.values())} (class {image[4]}, machine "
             f"{machine})"
         )
     try:
-        return _parse(image)
+        return _parse_function_symbols(image)
     except (struct.error, IndexError, ValueError, KeyError) as e:
         raise Refusal(f"its vDSO cannot be read ({e!r})") from None
 
 
-def _parse(image: bytes) -> Vdso:
-    first = struct.unpack_from("<Q", image, 32)[0]
-    size, count = struct.unpack_from("<HH", image, 54)
-    bias, end, dynamic = None, 0, (0, 0)
-    for at in range(first, first + size * count, size):
-        kind, _, offset, address, _, in_file, _, _ = struct.unpack_from("<IIQQQQQQ", image, at)
-        if kind == _LOAD:
-            bias = address - offset if bias is None else bias
-            end = max(end, offset + in_file)
-        elif kind == _DYNAMIC:
-            dynamic = (offset, in_file)
-    if bias is None:
+def _parse_function_symbols(image: bytes) -> Vdso:
+    """Read the function symbols of a 64-bit ELF image, through its program headers and dynamic section."""
+    headers_start = struct.unpack_from("<Q", image, 32)[0]  # e_phoff
+    header_size, header_count = struct.unpack_from("<HH", image, 54)  # e_phentsize, e_phnum
+    # Subtracting the load bias converts a virtual address to an offset in the image.
+    load_bias, loaded_end, dynamic_segment = None, 0, (0, 0)
+    for entry_offset in range(headers_start, headers_start + header_size * header_count, header_size):
+        segment_type, _, offset, address, _, file_size, _, _ = struct.unpack_from(
+            "<IIQQQQQQ", image, entry_offset
+        )
+        if segment_type == _PT_LOAD:
+            load_bias = address - offset if load_bias is None else load_bias
+            loaded_end = max(loaded_end, offset + file_size)
+        elif segment_type == _PT_DYNAMIC:
+            dynamic_segment = (offset, file_size)
+    if load_bias is None:
         raise ValueError("the ELF image has no loadable segment")
+    # The dynamic section is an array of 16-byte (tag, value) entries.
+    dynamic_start, dynamic_size = dynamic_segment
     tags: dict[int, int] = {}
-    for at in range(dynamic[0], sum(dynamic), 16):
-        tag, value = struct.unpack_from("<QQ", image, at)
-        if tag == 0:
+    for entry_offset in range(dynamic_start, dynamic_start + dynamic_size, 16):
+        tag, value = struct.unpack_from("<QQ", image, entry_offset)
+        if tag == 0:  # DT_NULL
             break
         tags[tag] = value
-    names, symbols = tags[_DT_STRTAB] - bias, tags[_DT_SYMTAB] - bias
+    string_table, symbol_table = tags[_DT_STRTAB] - load_bias, tags[_DT_SYMTAB] - load_bias
     functions: dict[str, tuple[int, int]] = {}
-    for i in range(_symbol_count(image, tags, bias)):
-        name, info, _, section, value, size = _SYMBOL.unpack_from(image, symbols + i * _SYMBOL.size)
-        if section and info & 15 in (0, 2, 10) and name < tags[_DT_STRSZ]:
-            start = names + name
-            functions[image[start : image.index(b"\0", start)].decode()] = (value - bias, size)
-    return Vdso(functions, end)
+    for i in range(_symbol_count(image, tags, load_bias)):
+        name_offset, info, _, section, value, size = _SYMBOL.unpack_from(
+            image, symbol_table + i * _SYMBOL.size
+        )
+        # Keep defined symbols whose type (the low four bits) is NOTYPE, FUNC or GNU_IFUNC.
+        if section and info & 15 in (0, 2, 10) and name_offset < tags[_DT_STRSZ]:
+            name_start = string_table + name_offset
+            functions[image[name_start : image.index(b"\0", name_start)].decode()] = (value - load_bias, size)
+    return Vdso(functions, loaded_end)
 
 
-def _symbol_count(image: bytes, tags: dict[int, int], bias: int) -> int:
+def _symbol_count(image: bytes, tags: dict[int, int], load_bias: int) -> int:
+    """Return the number of dynamic symbols, which only the ELF hash tables record."""
     if _DT_HASH in tags:
-        count: int = struct.unpack_from("<I", image, tags[_DT_HASH] - bias + 4)[0]
+        count: int = struct.unpack_from("<I", image, tags[_DT_HASH] - load_bias + 4)[0]  # nchain
         return count
-    table = tags[_DT_GNU_HASH] - bias
-    buckets, first, bloom, _ = struct.unpack_from("<IIII", image, table)
-    heads = table + 16 + bloom * 8
-    chains = heads + buckets * 4
-    last = max(struct.unpack_from(f"<{buckets}I", image, heads), default=0)
-    if last < first:
-        return int(first)
-    while not struct.unpack_from("<I", image, chains + (last - first) * 4)[0] & 1:
-        last += 1
-    return int(last) + 1
+    # A GNU hash table has a 16-byte header, a Bloom filter, buckets and chains. The last symbol ends the
+    # chain that starts at the highest bucket value. The lowest bit of an entry marks the end of a chain.
+    table = tags[_DT_GNU_HASH] - load_bias
+    bucket_count, first_hashed, bloom_words, _ = struct.unpack_from("<IIII", image, table)
+    buckets_start = table + 16 + bloom_words * 8
+    chains_start = buckets_start + bucket_count * 4
+    last_symbol = max(struct.unpack_from(f"<{bucket_count}I", image, buckets_start), default=0)
+    if last_symbol < first_hashed:
+        return int(first_hashed)
+    while not struct.unpack_from("<I", image, chains_start + (last_symbol - first_hashed) * 4)[0] & 1:
+        last_symbol += 1
+    return int(last_symbol) + 1
 
 
 def address_in(auxv: bytes) -> int:
@@ -96,12 +108,13 @@ def address_in(auxv: bytes) -> int:
 
     Raises Refusal for a 32-bit process.
     """
-    usable = len(auxv) - len(auxv) % 16
-    for tag, value in struct.iter_unpack("<QQ", auxv[:usable]):
+    whole_entries_size = len(auxv) - len(auxv) % 16
+    for tag, value in struct.iter_unpack("<QQ", auxv[:whole_entries_size]):
         if tag == AT_SYSINFO_EHDR:
             return int(value)
         if tag == AT_NULL:
             return 0
+    # The tag was not found among 64-bit entries, so try the 32-bit layout.
     if any(tag == AT_SYSINFO_EHDR for tag, _ in struct.iter_unpack("<II", auxv[: len(auxv) - len(auxv) % 8])):
         raise Refusal("it is a 32-bit program; clock skew supports only 64-bit programs")
     return 0

@@ -48,28 +48,34 @@ def patch_plan() -> PatchPlan:
 
     Raises Refusal.
     """
-    machine = current_architecture()
+    architecture = current_architecture()
     _, image = vdso.own_vdso()
-    facts = vdso.parse(image)
-    cave = -(-facts.end // 64) * 64
-    if cave + len(machine.code) > len(image):
-        free = max(0, len(image) - cave)
-        raise Refusal(f"this kernel's vDSO has {free} free bytes, but clock skew needs {len(machine.code)}")
-    blob, symbols = bytearray(machine.code), machine.symbols
+    parsed_vdso = vdso.parse(image)
+    # The blob goes into the unused space after the loaded segments, rounded up to 64 bytes.
+    blob_offset = -(-parsed_vdso.end // 64) * 64
+    if blob_offset + len(architecture.code) > len(image):
+        free_bytes = max(0, len(image) - blob_offset)
+        raise Refusal(
+            f"this kernel's vDSO has {free_bytes} free bytes, but clock skew needs {len(architecture.code)}"
+        )
+    blob, symbols = bytearray(architecture.code), architecture.symbols
     patches: list[Patch] = []
-    inside: dict[int, int | None] = {}
-    for i, function in enumerate(machine.functions):
-        if function.name not in facts.functions:
+    relocated_offsets: dict[int, int | None] = {}
+    for i, function in enumerate(architecture.functions):
+        if function.name not in parsed_vdso.functions:
             raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
-        stub, original = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
-        entry, size = facts.functions[function.name]
-        patch = machine.enter(image, HookLayout(entry, size, cave + stub, cave + original, function.call))
-        inside.update(patch.inside)
-        blob[original : original + len(patch.trampoline)] = patch.trampoline
-        blob[stub : stub + len(patch.first)] = patch.first
-        patches.append(patch.patch)
-        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, patch.patch.at, 0, patch.patch.original)
-    return PatchPlan(image, cave, bytes(blob), symbols, tuple(patches), inside)
+        stub, trampoline = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
+        entry, size = parsed_vdso.functions[function.name]
+        hook = architecture.enter(
+            image, HookLayout(entry, size, blob_offset + stub, blob_offset + trampoline, function.call)
+        )
+        relocated_offsets.update(hook.inside)
+        blob[trampoline : trampoline + len(hook.trampoline)] = hook.trampoline
+        blob[stub : stub + len(hook.first)] = hook.first
+        patches.append(hook.patch)
+        # Store the overwritten word in the blob, so that any tracer can undo the patch.
+        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, hook.patch.at, 0, hook.patch.original)
+    return PatchPlan(image, blob_offset, bytes(blob), symbols, tuple(patches), relocated_offsets)
 
 
 def _tai_ahead() -> int:
@@ -108,12 +114,13 @@ class Target:
         except OSError as e:
             raise Refusal(f"its memory cannot be opened ({e.strerror})") from None
         try:
-            self.base = self._find()
+            self.base = self._find_vdso_address()
         except BaseException:
             self.close()
             raise
 
-    def _find(self) -> int:
+    def _find_vdso_address(self) -> int:
+        """Return the address of the process's vDSO. Raises ProcessGone or Refusal."""
         auxv = _auxv(self.pid)
         if not any(auxv[:16]):  # exited, or in an exec that has not yet written the first entry
             raise ProcessGone
@@ -151,6 +158,7 @@ class Target:
         if not _auxv(self.pid):  # an exiting process loses its memory before its pid disappears
             raise ProcessGone
         try:
+            # EOF means that the address space is gone, whereas an unmapped address gives an error.
             if os.pread(self._memory, size, self.base + offset) == b"":
                 raise ProcessGone
         except OSError:
@@ -183,11 +191,13 @@ class Target:
             return False
         is_patched = image[plan.cave : plan.cave + len(MAGIC)] == MAGIC
         if is_patched:
-            image = self._undone(image)
+            image = self._without_patch(image)
         if image != plan.image:
-            at = next(i for i, (a, b) in enumerate(zip(image, plan.image)) if a != b)
+            first_difference = next(
+                i for i, (actual, expected) in enumerate(zip(image, plan.image)) if actual != expected
+            )
             raise Refusal(
-                f"its vDSO differs from the kernel's at {at:#x}: a debugger or another tool has modified it"
+                f"its vDSO differs from the kernel's at {first_difference:#x}: a debugger or another tool has modified it"
             )
         return is_patched
 
@@ -196,31 +206,33 @@ class Target:
 
         Every blob version stores these at the same offsets.
         """
-        cave, start = patch_plan().cave, patch_plan().cave + patch_plan().symbols["saved"]
-        length = struct.unpack_from("<I", image, cave + 12)[0]
-        saved = image[start : start + len(patch_plan().patches) * _SAVED.size]
-        words = [(at, word) for at, _, word in _SAVED.iter_unpack(saved)]
-        if length > len(image) - cave or any(at > len(image) - WORD for at, _ in words):
+        blob_offset, saved_start = patch_plan().cave, patch_plan().cave + patch_plan().symbols["saved"]
+        length = struct.unpack_from("<I", image, blob_offset + 12)[0]  # at byte 12 of the blob
+        saved = image[saved_start : saved_start + len(patch_plan().patches) * _SAVED.size]
+        saved_words = [(offset, word) for offset, _, word in _SAVED.iter_unpack(saved)]
+        if length > len(image) - blob_offset or any(offset > len(image) - WORD for offset, _ in saved_words):
             raise Refusal("Seatrial's patch in its vDSO is corrupt")
-        return length, words
+        return length, saved_words
 
-    def _undone(self, image: bytes) -> bytes:
-        cave = patch_plan().cave
-        length, words = self._header(image)
+    def _without_patch(self, image: bytes) -> bytes:
+        """Return a copy of a patched vDSO image with the jumps and the injected code reverted."""
+        blob_offset = patch_plan().cave
+        length, saved_words = self._header(image)
         clean = bytearray(image)
-        for at, word in words:
-            clean[at : at + WORD] = word
-        clean[cave : cave + length] = patch_plan().image[cave : cave + length]
+        for offset, word in saved_words:
+            clean[offset : offset + WORD] = word
+        clean[blob_offset : blob_offset + length] = patch_plan().image[blob_offset : blob_offset + length]
         return bytes(clean)
 
     def extent(self) -> tuple[int, int]:
         """Return the absolute start and end addresses of the injected code."""
         start = self.base + patch_plan().cave
+        # The blob stores its own length at byte 12.
         return start, start + struct.unpack("<I", self.read(patch_plan().cave + 12, 4))[0]
 
     def has_jumps(self) -> bool:
         """Return whether all function entries jump to the injected code."""
-        return all(self.read(p.at, WORD) == p.jumping for p in patch_plan().patches)
+        return all(self.read(patch.at, WORD) == patch.jumping for patch in patch_plan().patches)
 
     def untouched(self) -> bool:
         """Return whether the vDSO is identical to the kernel's original."""
@@ -228,12 +240,14 @@ class Target:
 
     def line(self) -> Line:
         """Read the active skew parameters. Valid only if ``patched`` is true."""
-        return Line.unpack(self._block(self._index()))
+        return Line.unpack(self._read_block(self._active_block_index()))
 
-    def _index(self) -> int:
+    def _active_block_index(self) -> int:
+        """Read which block of the parameter ring is active."""
         return self.read(patch_plan().cave + patch_plan().symbols["index"], 1)[0] % RING
 
-    def _block(self, index: int) -> bytes:
+    def _read_block(self, index: int) -> bytes:
+        """Read one block of skew parameters from the ring."""
         return self.read(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, BLOCK.size)
 
     # -- changes
@@ -247,9 +261,10 @@ class Target:
 
     def update(self, line: Line) -> bool:
         """Switch all threads to the clock skew ``line`` atomically; return False if it was already active."""
-        index, block = self._index(), line.pack(_tai_ahead())
-        if self._block(index) == block:
+        index, block = self._active_block_index(), line.pack(_tai_ahead())
+        if self._read_block(index) == block:
             return False
+        # Fill the next block of the ring first; writing the one-byte index then activates it.
         index = (index + 1) % RING
         self.write(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, block)
         self.write(patch_plan().cave + patch_plan().symbols["index"], bytes([index]))
@@ -262,18 +277,19 @@ class Target:
 
     def remove_jumps(self) -> None:
         """Restore the function entries. The injected code stays for threads that are still executing it."""
-        for at, word in self._header(self.image())[1]:
-            self.write(at, word)
+        for offset, original_word in self._header(self.image())[1]:
+            self.write(offset, original_word)
 
     def wipe(self) -> None:
-        """Erase the injected code. The magic marker goes last, so a partly erased blob is still
-        recognized.
+        """Erase the injected code.
+
+        The magic marker goes last, so that a partly erased blob is still recognized.
         """
-        cave = patch_plan().cave
+        blob_offset = patch_plan().cave
         start, stop = self.extent()
-        clean = patch_plan().image[cave : cave + stop - start]
-        self.write(cave + len(MAGIC), clean[len(MAGIC) :])
-        self.write(cave, clean[: len(MAGIC)])
+        clean = patch_plan().image[blob_offset : blob_offset + stop - start]
+        self.write(blob_offset + len(MAGIC), clean[len(MAGIC) :])
+        self.write(blob_offset, clean[: len(MAGIC)])
 
 
 def available() -> tuple[bool, str]:
@@ -285,8 +301,8 @@ def available() -> tuple[bool, str]:
                 raise Refusal(
                     "kernel.yama.ptrace_scope is 3: this machine forbids ptrace until it is rebooted"
                 )
-        with Target(os.getpid()) as self:
-            self.write(0, self.read(0, 1))
+        with Target(os.getpid()) as own_process:
+            own_process.write(0, own_process.read(0, 1))  # test that a vDSO is writable
     except (Refusal, ProcessGone, OSError) as e:
         return False, str(e)
     return True, ""

@@ -14,10 +14,11 @@ FIRST = ("links", "limits", "dns")
 
 
 def _discover_kinds() -> tuple[ConditionKind, ...]:
-    inside = faults.agent.conditions.__path__
-    folders = [module.name for module in pkgutil.iter_modules(inside) if module.ispkg]
-    names = {n for n in folders if find_spec(f"faults.agent.conditions.{n}.kind")}
-    order = [n for n in FIRST if n in names] + sorted(names - set(FIRST))
+    """Import ``KIND`` from each subpackage's ``kind`` module, in the order of application."""
+    package_path = faults.agent.conditions.__path__
+    packages = [module.name for module in pkgutil.iter_modules(package_path) if module.ispkg]
+    names = {package for package in packages if find_spec(f"faults.agent.conditions.{package}.kind")}
+    order = [package for package in FIRST if package in names] + sorted(names - set(FIRST))
     return tuple(importlib.import_module(f"faults.agent.conditions.{name}.kind").KIND for name in order)
 
 
@@ -31,7 +32,7 @@ def make_reconcilers(host: Host) -> list[Reconciler]:
 
 
 def _with_current_methods(reconciler: Reconciler) -> Reconciler:
-    """Let a reconciler that was written for commit 655a1e8 provide the renamed methods."""
+    """Let a reconciler with the released method names ``look`` and ``can`` provide the current ones."""
     for released, current in (("look", "find_drift"), ("can", "capabilities")):
         if callable(method := getattr(reconciler, released, None)):
             setattr(reconciler, current, method)

@@ -32,9 +32,9 @@ class AttachedNodes:
 
     def __init__(self, nodes: Nodes, foreign: ExcludedProcesses, undo: UndoLog) -> None:
         self._nodes = nodes
-        self._foreign = foreign
+        self._excluded = foreign
         self._undo = undo
-        self._home = _own_namespaces()
+        self._host_namespaces = _own_namespaces()
 
     def attach(
         self,
@@ -45,39 +45,39 @@ class AttachedNodes:
 
         Raises NodesMissing, ValueError, KeyError or OSError, in which case no node is attached.
         """
-        fresh: list[Node] = []
+        new_nodes: list[Node] = []
         missing: list[str] = []
         try:
             for raw in described:
-                node = self._read(raw, {*self._nodes.all, *(n.name for n in fresh)})
-                fresh.append(node)
+                node = self._parse_node(raw, {*self._nodes.all, *(other.name for other in new_nodes)})
+                new_nodes.append(node)
                 try:
                     if not node.absent or "pod" in raw.get("find", ()):  # a waiting pod has its sandbox
-                        self._settle(node)
+                        self._locate(node)
                 except NotFound as problem:
                     missing.append(f"{node.name}: {problem}")
             if missing:
                 raise NodesMissing("; ".join(missing))
-            self._share([*self._nodes.all.values(), *fresh])
-            self._reject_duplicates([*self._nodes.all.values(), *fresh])
+            self._mark_shared([*self._nodes.all.values(), *new_nodes])
+            self._reject_duplicates([*self._nodes.all.values(), *new_nodes])
             if claim:
-                claim([*self.places(), *map(_location, fresh)])
+                claim([*self.places(), *map(_location, new_nodes)])
         except BaseException:
-            for node in fresh:
+            for node in new_nodes:
                 _location(node).leave()
             self.update_sharing()
             raise
-        for node in fresh:
+        for node in new_nodes:
             self._nodes.all[node.name] = node
-        return fresh
+        return new_nodes
 
     def places(self) -> list[NodeLocation]:
         """Return the locations of all discovered nodes."""
-        return [_location(n) for n in self._nodes.all.values() if n.place.found]
+        return [_location(node) for node in self._nodes.all.values() if node.place.found]
 
     def in_host_namespace(self, place: NodeLocation) -> bool:
         """Return whether a node is in the agent's or host's network namespace, which outlives it."""
-        return place.inode in self._home
+        return place.inode in self._host_namespaces
 
     def rediscover(self, place: NodeLocation) -> FoundProcesses | None:
         """Rediscover a node; return None if it is absent. Raises ValueError if it is ambiguous.
@@ -85,43 +85,47 @@ class AttachedNodes:
         A new process often starts in the host's namespace and enters its own shortly afterward. A move into
         the host's namespace is therefore accepted only after several consecutive polls.
         """
-        processes = place.discover(self._foreign)
-        if processes is None or place.inode in self._home:
+        processes = place.discover(self._excluded)
+        if processes is None or place.inode in self._host_namespaces:
             return processes
         try:
-            at_home = os.stat(processes.namespace).st_ino in self._home
+            in_host_namespace = os.stat(processes.namespace).st_ino in self._host_namespaces
         except OSError:
             return None  # it has ended meanwhile
-        place.doubts = place.doubts + 1 if at_home else 0
+        place.doubts = place.doubts + 1 if in_host_namespace else 0
         return None if 0 < place.doubts < _SCANS_TO_CONFIRM else processes
 
     def renew(self, node: Node) -> None:
         """Update the log path after the node's container was recreated under the same name."""
         location = _location(node)
-        former = os.path.basename(location.group or "").rpartition("-")[2].partition(".")[0]
-        if former and former in (node.spec.log or ""):
+        # The cgroup's name is the container's ID, or has the form "docker-ID.scope".
+        former_container_id = os.path.basename(location.group or "").rpartition("-")[2].partition(".")[0]
+        if former_container_id and former_container_id in (node.spec.log or ""):
             with contextlib.suppress(LookupError):
                 node.spec = node.spec._replace(log=look_up(location.what.value).log)
 
     def update_sharing(self) -> bool:
         """Recompute which nodes share a namespace and return whether that changed."""
-        return self._share(self._nodes.all.values())
+        return self._mark_shared(self._nodes.all.values())
 
-    def _share(self, nodes: Iterable[Node]) -> bool:
-        locations = [_location(n) for n in nodes if n.place.found]
-        count: dict[int, int] = {}
+    def _mark_shared(self, nodes: Iterable[Node]) -> bool:
+        """Mark each node whose namespace the host or another node uses; return whether any mark changed."""
+        locations = [_location(node) for node in nodes if node.place.found]
+        nodes_per_namespace: dict[int, int] = {}
         for location in locations:
-            count[location.inode] = count.get(location.inode, 0) + 1
+            nodes_per_namespace[location.inode] = nodes_per_namespace.get(location.inode, 0) + 1
         changed = False
         for location in locations:
-            shared = location.inode in self._home or count[location.inode] > 1
+            shared = location.inode in self._host_namespaces or nodes_per_namespace[location.inode] > 1
             changed = changed or (shared != location.shared and not location.away)
             location.shared = shared and not location.away
         return changed
 
-    def _read(self, raw: Mapping[str, Any], known: set[str]) -> Node:
-        unknown = bool(raw.get("absent")) and "find" not in raw  # until a ``refind`` request
-        raw = {**raw, "find": {CONTAINER: "0" * 64}} if unknown else raw
+    def _parse_node(self, raw: Mapping[str, Any], taken_names: set[str]) -> Node:
+        """Build a node from its description, without locating it yet. Raises ValueError."""
+        # An absent node without ``find`` gets a placeholder container ID until a ``refind`` request.
+        undiscoverable = bool(raw.get("absent")) and "find" not in raw
+        raw = {**raw, "find": {CONTAINER: "0" * 64}} if undiscoverable else raw
         spec = read_spec(
             {
                 **raw,
@@ -132,20 +136,20 @@ class AttachedNodes:
                 "files": {},
             }
         )
-        if spec.name in known:
+        if spec.name in taken_names:
             raise ValueError(f"there are two nodes named {spec.name!r}")
         location = NodeLocation(
             spec.name,
             read_description(raw["find"]),
             ports=spec.ports,
-            addresses=[_address(spec.name, a) for a in raw.get("addresses") or ()],
+            addresses=[_validated_address(spec.name, address) for address in raw.get("addresses") or ()],
         )
         node = Node(spec, location)
         node.absent, node.version = (
             spec.replaceable and bool(raw.get("absent")),
             (string_field(raw, "running") or spec.version) if spec.replaceable else None,
         )
-        node.begun, location.nothing = not node.absent, unknown
+        node.begun, location.nothing = not node.absent, undiscoverable
         if node.absent:
             location.addresses = (_placeholder_address(spec.name),)
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
@@ -159,10 +163,11 @@ class AttachedNodes:
             node.revival = RestartRecord(self._undo, location, start_settings)
         return node
 
-    def _settle(self, node: Node) -> None:
+    def _locate(self, node: Node) -> None:
+        """Find a node's processes, namespace and addresses. Raises NotFound or ValueError."""
         location = _location(node)
         try:
-            location.update(find(location.what, self._foreign))
+            location.update(find(location.what, self._excluded))
         except ValueError as problem:
             raise ValueError(f"{node.name}: {problem}") from None
         except FileNotFoundError:
@@ -177,7 +182,7 @@ class AttachedNodes:
 
     def _reject_duplicates(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
-        owner: dict[Any, str] = {}
+        name_by_identity: dict[Any, str] = {}
         for node in (node for node in nodes if not node.absent):
             location = _location(node)
             if location.shared and location.main is None:
@@ -185,10 +190,10 @@ class AttachedNodes:
                     f"{node.name}: its network namespace is shared, so 'netns' does not identify its "
                     "processes; find it by pidfile, cgroup, unit or command"
                 )
-            key = location.group or (location.main.pid if location.main else location.inode)
-            if key in owner:
-                raise ValueError(f"{owner[key]} and {node.name} are the same processes")
-            owner[key] = node.name
+            identity = location.group or (location.main.pid if location.main else location.inode)
+            if identity in name_by_identity:
+                raise ValueError(f"{name_by_identity[identity]} and {node.name} are the same processes")
+            name_by_identity[identity] = node.name
         self._reject_shared_processes([node for node in nodes if _location(node).shared])
 
     def _reject_shared_processes(self, nodes: Sequence[Node]) -> None:
@@ -215,8 +220,8 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     except LookupError:
         return {}  # reported later, together with the other missing nodes
     if settings.passing:
-        why = f"the container {name} is removed when it exits, so it cannot be restarted"
-        raise ValueError(f"{raw['name']}: {why}: start it without --rm")
+        reason = f"the container {name} is removed when it exits, so it cannot be restarted"
+        raise ValueError(f"{raw['name']}: {reason}: start it without --rm")
     return {**stop_start_commands(settings, name), "log": raw.get("log") or settings.log}
 
 
@@ -229,6 +234,7 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _location(node: Node) -> NodeLocation:
+    """Return a discovered node's location, with its narrower type."""
     assert isinstance(node.place, NodeLocation)
     return node.place
 
@@ -244,11 +250,12 @@ def _own_namespaces() -> set[int]:
 
 def _placeholder_address(name: str) -> str:
     """Return an address for a node that has never run. It is a loopback address, so probes reach no host."""
-    number = zlib.crc32(name.encode())
-    return f"127.{128 | number >> 16 & 127}.{number >> 8 & 255}.{number & 254}"
+    name_hash = zlib.crc32(name.encode())
+    return f"127.{128 | name_hash >> 16 & 127}.{name_hash >> 8 & 255}.{name_hash & 254}"
 
 
-def _address(name: str, value: Any) -> str:
+def _validated_address(name: str, value: Any) -> str:
+    """Return ``value`` as a string. Raises ValueError unless it is an IP address."""
     try:
         pack_address(str(value))
     except OSError:

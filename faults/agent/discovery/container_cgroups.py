@@ -18,8 +18,8 @@ from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
 from faults.agent.processes.members import ExcludedProcesses, Member, read
 
 CONTAINER, POD = "container", "pod"
-_GROUPS = "/sys/fs/cgroup"
-_TREES = ("pids", "memory")
+_CGROUP_ROOT = "/sys/fs/cgroup"
+_V1_HIERARCHIES = ("pids", "memory")
 """Cgroup v1 hierarchies in which every container has its own cgroup."""
 _SANDBOX = ("pause", "pod")
 """Process names of the sandbox: usually ``pause``, but ``pod`` on OpenShift."""
@@ -38,33 +38,41 @@ def cgroup_path(way: str, name: str) -> str | None:
     """Return the cgroup path of a container (by full ID) or pod (by UID), or None.
 
     This walks the whole hierarchy, so call it only once per container.
+
+    ``way`` is the discovery method, ``CONTAINER`` or ``POD``.
     """
-    shape = _shape(way, name)
-    for folder, below, _ in os.walk(_tree()):
-        for one in below:
-            if shape.fullmatch(one) and "conmon" not in one:
-                return os.path.join(folder, one)
+    pattern = _cgroup_name_pattern(way, name)
+    for folder, subfolders, _ in os.walk(_hierarchy_root()):
+        for subfolder in subfolders:
+            if (
+                pattern.fullmatch(subfolder) and "conmon" not in subfolder
+            ):  # skip the container's monitor process
+                return os.path.join(folder, subfolder)
     return None
 
 
-def _shape(method: str, name: str) -> re.Pattern[str]:
+def _cgroup_name_pattern(method: str, name: str) -> re.Pattern[str]:
+    """Return the pattern of the cgroup name that a runtime gives to a container or pod."""
     if method == CONTAINER:
         return re.compile(rf"(.*[-:])?{re.escape(name)}(\.scope)?")
     return re.compile(rf"(.*-)?pod({re.escape(name)}|{re.escape(name.replace('-', '_'))})(\.slice)?")
 
 
-def _tree() -> str:
-    if not os.path.exists(os.path.join(_GROUPS, "cgroup.controllers")):
-        for name in _TREES:
-            if os.path.exists(os.path.join(_GROUPS, name, "cgroup.procs")):
-                return os.path.join(_GROUPS, name)
-    return _GROUPS
+def _hierarchy_root() -> str:
+    """Return the hierarchy to search: the v2 root, or a v1 hierarchy with a cgroup per container."""
+    if not os.path.exists(os.path.join(_CGROUP_ROOT, "cgroup.controllers")):
+        for name in _V1_HIERARCHIES:
+            if os.path.exists(os.path.join(_CGROUP_ROOT, name, "cgroup.procs")):
+                return os.path.join(_CGROUP_ROOT, name)
+    return _CGROUP_ROOT
 
 
 def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:
     """List the processes in a container's or pod's cgroup, except the runtime's set-up processes."""
-    members = [m for pid in pids_in(folder) if (m := read(pid, foreign)) and not _is_runtime_init(m)]
-    members.sort(key=lambda m: (m.started, m.pid))
+    members = [
+        member for pid in pids_in(folder) if (member := read(pid, foreign)) and not _is_runtime_init(member)
+    ]
+    members.sort(key=lambda member: (member.started, member.pid))
     if way == POD and members and members[0].comm in _SANDBOX:
         return ContainerProcesses(members[1:], members[0])
     return ContainerProcesses(members, None)

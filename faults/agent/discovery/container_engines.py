@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 ENGINES = ("docker", "podman")
 _ID = re.compile(r"[0-9a-f]{64}")
-_WITHIN_S = 5.0
+_TIMEOUT_S = 5.0
 _STATE = "{{.State.Status}} {{.State.ExitCode}} {{.RestartCount}} {{.State.StartedAt}}"
 
 
@@ -45,12 +45,12 @@ def look_up(name: str) -> ContainerInfo:
                 [*client, "container", "inspect", name],
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
-                timeout=_WITHIN_S,
+                timeout=_TIMEOUT_S,
                 check=False,
             )
             if result.returncode == 0:
-                return _read(json.loads(result.stdout)[0], client)
-            errors.append(f"{engine}: {_last(result.stderr)}")
+                return _parse_inspection(json.loads(result.stdout)[0], client)
+            errors.append(f"{engine}: {_last_line(result.stderr)}")
         except FileNotFoundError:
             continue
         except (OSError, subprocess.TimeoutExpired, ValueError, LookupError) as problem:
@@ -83,11 +83,11 @@ def _endpoint(engine: str) -> list[str]:
     return ["-H", host] if engine == "docker" and host else []
 
 
-def _read(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
+def _parse_inspection(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
     config = raw.get("HostConfig") or {}
     log = raw.get("LogPath") or (config.get("LogConfig") or {}).get("Path")
     return ContainerInfo(str(raw["Id"]), client, log or None, bool(config.get("AutoRemove")))
 
 
-def _last(output: bytes) -> str:
+def _last_line(output: bytes) -> str:
     return (output.decode(errors="replace").strip().splitlines() or ["no output"])[-1]

@@ -24,9 +24,9 @@ class CommandRun:
     def __init__(self, argv: Sequence[str]) -> None:
         self._argv = argv
         self._output_fd = syscalls.memfd_create("said")
-        above = host_ancestor()
+        host_pid = host_ancestor()
         outputs = (self._output_fd, self._output_fd)
-        self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=above)
+        self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=host_pid)
         self.pidfd = self._child.pidfd
         self.last_line = ""
         """The last line of output, which ``failure`` reads."""
@@ -38,26 +38,26 @@ class CommandRun:
 
     def failure(self) -> str | None:
         """Reap the command and return an error message, or None if it succeeded."""
-        code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
+        exit_code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
         os.close(self.pidfd)
-        error = result_of(self._child.status)
+        spawn_error = result_of(self._child.status)
         os.close(self._child.status)
         lines = os.pread(self._output_fd, _MAX_OUTPUT_BYTES, 0).decode(errors="replace").strip().splitlines()
         os.close(self._output_fd)
         self.last_line = lines[-1] if lines else ""
-        if error or not code:
-            return error
-        return f"{' '.join(self._argv)}: {self.last_line or f'it ended with code {code}'}"
+        if spawn_error or not exit_code:
+            return spawn_error
+        return f"{' '.join(self._argv)}: {self.last_line or f'it ended with code {exit_code}'}"
 
 
 def run(argv: Sequence[str], within_s: float) -> str | None:
     """Run a command, killing it after ``within_s``; return an error or None. Raises OSError."""
-    running = CommandRun(argv)
+    command = CommandRun(argv)
     poll = select.poll()
-    poll.register(running.pidfd, select.POLLIN)
+    poll.register(command.pidfd, select.POLLIN)
     if not poll.poll(within_s * 1000):
-        running.end()
-    return running.failure()
+        command.end()
+    return command.failure()
 
 
 def host_ancestor() -> int | None:
@@ -72,7 +72,7 @@ def host_ancestor() -> int | None:
             if os.stat(f"/proc/{pid}/ns/mnt").st_ino != own_namespace:
                 return pid
             with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
-                pid = int(file.read(1024).rpartition(b")")[2].split()[1])
+                pid = int(file.read(1024).rpartition(b")")[2].split()[1])  # the parent's pid
         except OSError:
             return None
     return None

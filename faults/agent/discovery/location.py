@@ -39,23 +39,23 @@ _RTM_GETADDR = 22
 _ADDRESS, _LOCAL = 1, 2
 _SCOPE_GLOBAL, _SCOPE_LINK = 0, 253
 _SCOPES = {socket.AF_INET: (_SCOPE_GLOBAL,), socket.AF_INET6: (_SCOPE_GLOBAL, _SCOPE_LINK)}
-_NOWHERE = -1
-_ASK_EVERY_S = 2.0
-_NONE: Ports = MappingProxyType({})
+_NO_NAMESPACE = -1
+_QUERY_INTERVAL_S = 2.0
+_NO_PORTS: Ports = MappingProxyType({})
 
 
 @contextlib.contextmanager
 def in_namespace(namespace: int) -> Iterator[None]:
     """Enter a network namespace, given by descriptor, for the ``with`` block. Raises OSError."""
-    home = net_namespace()
+    original_namespace = net_namespace()
     try:
         setns(namespace)
         try:
             yield
         finally:
-            setns(home)
+            setns(original_namespace)
     finally:
-        os.close(home)
+        os.close(original_namespace)
 
 
 class NodeLocation:
@@ -69,7 +69,7 @@ class NodeLocation:
     found = True
 
     def __init__(
-        self, name: str, what: Description, *, ports: Ports = _NONE, addresses: Sequence[str] = ()
+        self, name: str, what: Description, *, ports: Ports = _NO_PORTS, addresses: Sequence[str] = ()
     ) -> None:
         self.name = name
         self.what = what
@@ -77,7 +77,7 @@ class NodeLocation:
         """Whether the node was removed externally and has no replacement yet."""
         self.ports = ports
         self.given = tuple(addresses)
-        self.namespace = _NOWHERE
+        self.namespace = _NO_NAMESPACE
         self.inode = 0
         self.addresses: tuple[str, ...] = self.given
         self.beside: tuple[str, ...] = ()
@@ -93,8 +93,8 @@ class NodeLocation:
         self._related_pids: dict[int, int] = {}
         self.doubts = 0
         """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
-        self._ask_again_at = 0.0
-        self._links: Netlink | None = None
+        self._next_query_at = 0.0
+        self._netlink: Netlink | None = None
 
     @property
     def own(self) -> bool:
@@ -121,7 +121,7 @@ class NodeLocation:
     @property
     def away(self) -> bool:
         """Whether the node has no namespace now."""
-        return self.namespace == _NOWHERE
+        return self.namespace == _NO_NAMESPACE
 
     @property
     def address(self) -> str:
@@ -145,28 +145,28 @@ class NodeLocation:
         """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
         if self.nothing:
             return None
-        alive = self._running_main(foreign)
-        if alive and self.what.way == "command":
-            return alive  # keep the matched process for as long as it runs
+        running_main = self._running_main(foreign)
+        if running_main and self.what.way == "command":
+            return running_main  # keep the matched process for as long as it runs
         try:
             return self._find(foreign)
         except NotFound:
-            return alive
+            return running_main
 
     def _running_main(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Return the last known main process, if it is still running."""
         if self.main is None:
             return None
-        now = read(self.main.pid, foreign)
-        if now is None or now.started != self.main.started:
+        process = read(self.main.pid, foreign)
+        if process is None or process.started != self.main.started:
             return None
-        return FoundProcesses(now, f"/proc/{now.pid}/ns/net", self.group)
+        return FoundProcesses(process, f"/proc/{process.pid}/ns/net", self.group)
 
     def _find(self, foreign: ExcludedProcesses) -> FoundProcesses:
         """Discover the node like ``find``, but reuse its known cgroup.
 
         systemd or the container engine is queried only if that cgroup is empty, at most every
-        ``_ASK_EVERY_S``.
+        ``_QUERY_INTERVAL_S``.
         """
         if self.group is None:
             return find(self.what, foreign)
@@ -176,16 +176,16 @@ class NodeLocation:
             if self.what.way == "unit":
                 return find(Description("cgroup", self.group), foreign)
         except NotFound:
-            if not (self.named or self.what.way == "unit") or monotonic() < self._ask_again_at:
+            if not (self.named or self.what.way == "unit") or monotonic() < self._next_query_at:
                 raise
-            self._ask_again_at = monotonic() + _ASK_EVERY_S
+            self._next_query_at = monotonic() + _QUERY_INTERVAL_S
         return find(self.what, foreign)
 
     def record_start(self, pid: int) -> None:
         """Record a process that the agent has started as the node's main process."""
-        began = start_ticks(pid)  # read() would skip it while it is still in the agent's session
-        self.main = Member(pid, "R", "", began, os.getpid())
-        self._related_pids[pid] = began
+        started = start_ticks(pid)  # read() would skip it while it is still in the agent's session
+        self.main = Member(pid, "R", "", started, os.getpid())
+        self._related_pids[pid] = started
 
     def update(self, found: FoundProcesses) -> bool:
         """Update the location from ``found``; return whether the namespace changed. Raises OSError."""
@@ -201,35 +201,40 @@ class NodeLocation:
             if os.fstat(fd).st_dev != os.stat("/proc/self/ns/net").st_dev:
                 raise OSError(f"{found.namespace} is not a network namespace")
             with in_namespace(fd):
-                links = Netlink(buffer=1 << 16)
+                netlink = Netlink(buffer=1 << 16)
         except BaseException:
             os.close(fd)
             raise
         self.leave()
-        self.namespace, self.inode, self._links = fd, os.fstat(fd).st_ino, links
+        self.namespace, self.inode, self._netlink = fd, os.fstat(fd).st_ino, netlink
         return True
 
     def refresh_addresses(self) -> bool:
         """Refresh the addresses and return whether they changed. If none is left, keep the last."""
-        if self._links is None:
+        if self._netlink is None:
             return False
-        now, extra_addresses = _addresses(self._links)
+        global_addresses, link_local = _read_addresses(self._netlink)
         if self.given:
-            self.undeclared = tuple(a for a in (*now, *extra_addresses) if a not in self.given)
+            self.undeclared = tuple(
+                address for address in (*global_addresses, *link_local) if address not in self.given
+            )
             return False
-        if (not now and not extra_addresses) or (now, extra_addresses) == (self.addresses, self.beside):
+        if (not global_addresses and not link_local) or (global_addresses, link_local) == (
+            self.addresses,
+            self.beside,
+        ):
             return False
-        self.addresses, self.beside = now or self.addresses, extra_addresses
+        self.addresses, self.beside = global_addresses or self.addresses, link_local
         return True
 
     def leave(self) -> None:
         """Close all references to the namespace."""
-        if self._links is not None:
-            self._links.close()
-            self._links = None
-        if self.namespace != _NOWHERE:
+        if self._netlink is not None:
+            self._netlink.close()
+            self._netlink = None
+        if self.namespace != _NO_NAMESPACE:
             os.close(self.namespace)
-        self.namespace, self.inode = _NOWHERE, 0
+        self.namespace, self.inode = _NO_NAMESPACE, 0
 
     def members(
         self, foreign: ExcludedProcesses, everybody: Callable[[], Mapping[int, Member]]
@@ -240,25 +245,29 @@ class NodeLocation:
         descendants, taken from the process table ``everybody``.
         """
         if self.contained:
-            inside = inside_of(self.what.way, self.group, foreign).members if self.group else []
+            container_members = inside_of(self.what.way, self.group, foreign).members if self.group else []
             if self.what.way == POD:
-                self.containers.record(inside)
-            return inside
+                self.containers.record(container_members)
+            return container_members
         if self.group is not None:
             return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
-        known = everybody()
+        processes = everybody()
         related = {
-            pid: began
-            for pid, began in self._related_pids.items()
-            if pid in known and known[pid].started == began
+            pid: started
+            for pid, started in self._related_pids.items()
+            if pid in processes and processes[pid].started == started
         }
-        grown = True
-        while grown:
-            new = {m.pid: m.started for m in known.values() if m.parent in related and m.pid not in related}
-            related.update(new)
-            grown = bool(new)
+        found_more = True
+        while found_more:
+            children = {
+                process.pid: process.started
+                for process in processes.values()
+                if process.parent in related and process.pid not in related
+            }
+            related.update(children)
+            found_more = bool(children)
         self._related_pids = related
-        return [known[pid] for pid in related]
+        return [processes[pid] for pid in related]
 
     def is_sidecar(self, pid: int, container: str | None) -> bool:
         """Check whether a listed process of a pod is outside the node's ``container``, if that is known."""
@@ -267,7 +276,7 @@ class NodeLocation:
     def is_bind_mounted(self) -> bool:
         """Return whether the namespace is bind-mounted, and so persists without processes."""
         try:
-            return bool(_names_of(self.inode))
+            return bool(_bind_mounts_of(self.inode))
         except OSError:
             return True
 
@@ -275,22 +284,23 @@ class NodeLocation:
 @functools.cache
 def host_addresses() -> tuple[str, ...]:
     """Return the global addresses of the agent's own network namespace."""
-    with contextlib.closing(Netlink(buffer=1 << 16)) as links:
-        return _addresses(links)[0]
+    with contextlib.closing(Netlink(buffer=1 << 16)) as netlink:
+        return _read_addresses(netlink)[0]
 
 
-def _addresses(links: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _read_addresses(netlink: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return a namespace's distinct global addresses, IPv4 first, and its link-local IPv6 ones."""
     by_scope: dict[int, dict[str, None]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
-    for body in links.ask(_RTM_GETADDR, DUMP, struct.pack("=BBBBi", 0, 0, 0, 0, 0)):
+    # Each reply is an 8-byte ``struct ifaddrmsg``, followed by attributes.
+    for body in netlink.ask(_RTM_GETADDR, DUMP, struct.pack("=BBBBi", 0, 0, 0, 0, 0)):
         family, _, _, scope = struct.unpack_from("=BBBB", body)
         if family not in _SCOPES or scope not in _SCOPES[family]:
             continue
         fields = dict(each(body[8:]))
-        raw = fields.get(_LOCAL) or fields.get(_ADDRESS)
-        if raw:
-            by_scope[scope][socket.inet_ntop(family, raw)] = None
-    in_order = sorted(by_scope[_SCOPE_GLOBAL], key=lambda a: ":" in a)
+        packed = fields.get(_LOCAL) or fields.get(_ADDRESS)
+        if packed:
+            by_scope[scope][socket.inet_ntop(family, packed)] = None
+    in_order = sorted(by_scope[_SCOPE_GLOBAL], key=lambda address: ":" in address)
     return tuple(in_order), tuple(by_scope[_SCOPE_LINK])
 
 
@@ -304,25 +314,26 @@ def namespace_of(inode: int) -> int | None:
 
     Returns the descriptor, or None if the namespace no longer exists.
     """
-    for pid in (p for p in os.listdir("/proc") if p.isdecimal()):
+    for pid in (entry for entry in os.listdir("/proc") if entry.isdecimal()):
         try:
             if os.stat(f"/proc/{pid}/ns/net").st_ino == inode:
                 return os.open(f"/proc/{pid}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
             continue
-    for name in _names_of(inode):
+    for mount_point in _bind_mounts_of(inode):
         with contextlib.suppress(OSError):
-            return os.open(name, os.O_RDONLY | os.O_CLOEXEC)
+            return os.open(mount_point, os.O_RDONLY | os.O_CLOEXEC)
     return None
 
 
-def _names_of(inode: int) -> list[str]:
+def _bind_mounts_of(inode: int) -> list[str]:
     """List a network namespace's bind mounts, in this container or on the host. Raises OSError."""
     paths = []
     for root in ("/proc/self/root", "/proc/1/root"):
         with open(f"{os.path.dirname(root)}/mountinfo") as file:
             for line in file:
                 fields = line.split()
+                # Field 3 is the mount's root, and field 4 its mount point.
                 if fields[3] == f"net:[{inode}]":
                     paths.append(root + _unescaped(fields[4]))
     return paths

@@ -22,11 +22,11 @@ from faults.agent.processes.members import ExcludedProcesses, Member, all_proces
 METHODS = ("pidfile", "cgroup", "unit", "command", "netns", CONTAINER, POD)
 CONTAINER_METHODS = (CONTAINER, POD)
 """Discovery methods for which the cgroup, not the network namespace, defines a node's processes."""
-_NAMED = "/run/netns"
+_NETNS_FOLDER = "/run/netns"
 _SYSTEMD = "/run/systemd/system"
-_GROUPS = "/sys/fs/cgroup"
-_MOST = 1 << 16
-_MOST_DIGITS = 9
+_CGROUP_ROOT = "/sys/fs/cgroup"
+_MAX_COMMAND_BYTES = 1 << 16
+_MAX_PID_DIGITS = 9
 _SEARCH_S = 2.0
 """CPU time limit for matching one regular expression against all command lines."""
 
@@ -77,16 +77,16 @@ def find(what: Description, foreign: ExcludedProcesses) -> FoundProcesses:
     return _FINDERS[what.way](what.value, foreign)
 
 
-def _pidfile(path: str, foreign: ExcludedProcesses) -> FoundProcesses:
+def _find_by_pidfile(path: str, excluded: ExcludedProcesses) -> FoundProcesses:
     try:
         with open(path, encoding="ascii", errors="replace", opener=_open_nonblocking) as file:
             text = file.read(64).strip()
     except OSError as problem:
         raise NotFound(f"the pid file {path} cannot be read: {problem.strerror}") from None
-    number = text.split()[0] if text else ""
-    if not number.isdecimal() or len(number) > _MOST_DIGITS:
+    pid_text = text.split()[0] if text else ""
+    if not pid_text.isdecimal() or len(pid_text) > _MAX_PID_DIGITS:
         raise NotFound(f"the pid file {path} contains no process ID")
-    return _process(int(number), foreign, f"the pid file {path}")
+    return _find_by_pid(int(pid_text), excluded, f"the pid file {path}")
 
 
 def _open_nonblocking(path: str, flags: int) -> int:
@@ -94,20 +94,25 @@ def _open_nonblocking(path: str, flags: int) -> int:
     return os.open(path, flags | os.O_NONBLOCK | os.O_CLOEXEC)
 
 
-def _process(pid: int, foreign: ExcludedProcesses, named_by: str) -> FoundProcesses:
-    member = read(pid, foreign)
+def _find_by_pid(pid: int, excluded: ExcludedProcesses, named_by: str) -> FoundProcesses:
+    """Return a running process as the node's main one. ``named_by`` is the pid's source, for errors."""
+    member = read(pid, excluded)
     if member is None:
         raise NotFound(f"{named_by} names process {pid}, which is not running or belongs to Seatrial")
     return FoundProcesses(member, f"/proc/{pid}/ns/net")
 
 
-def _command(pattern: str, excluded: ExcludedProcesses) -> FoundProcesses:
+def _find_by_command(pattern: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find the one process whose command line matches, ignoring its matching descendants.
+
+    Raises NotFound, or ValueError if several match or the matching takes too long.
+    """
     processes = all_processes(excluded)
     regex = re.compile(pattern)
-    lines = {pid: line for pid in processes if (line := command_line(pid))}
+    command_lines = {pid: line for pid in processes if (line := command_line(pid))}
     try:
         with _cpu_time_limit(_SEARCH_S):
-            matches = {pid for pid, line in lines.items() if regex.search(line)}
+            matches = {pid for pid, line in command_lines.items() if regex.search(line)}
     except TimeoutError:
         raise ValueError(
             f"command: matching {pattern!r} takes more than {_SEARCH_S:g} s; simplify the pattern"
@@ -130,36 +135,38 @@ def _cpu_time_limit(seconds: float) -> Iterator[None]:
     def on_timeout(*_: object) -> None:
         raise TimeoutError
 
-    before = signal.signal(signal.SIGVTALRM, on_timeout)
+    previous_handler = signal.signal(signal.SIGVTALRM, on_timeout)
     signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
     try:
         yield
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-        signal.signal(signal.SIGVTALRM, before)
+        signal.signal(signal.SIGVTALRM, previous_handler)
 
 
 def command_line(pid: int) -> str:
     """Return a process's arguments joined by spaces; empty if they are unavailable."""
     try:
         with open(f"/proc/{pid}/cmdline", "rb") as file:
-            return file.read(_MOST).rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
+            return file.read(_MAX_COMMAND_BYTES).rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
     except OSError:
         return ""
 
 
-def _has_ancestor(pid: int, among: set[int], known: Mapping[int, Member]) -> bool:
-    seen = {pid}
-    while (member := known.get(pid)) and member.parent not in seen:
+def _has_ancestor(pid: int, candidates: set[int], processes: Mapping[int, Member]) -> bool:
+    """Return whether any ancestor of a process is among ``candidates``."""
+    visited = {pid}
+    while (member := processes.get(pid)) and member.parent not in visited:
         pid = member.parent
-        if pid in among:
+        if pid in candidates:
             return True
-        seen.add(pid)
+        visited.add(pid)
     return False
 
 
-def _netns(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
-    path = name if name.startswith("/") else os.path.join(_NAMED, name)
+def _find_by_netns(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find a network namespace by its ``ip netns`` name or its path. It has no main process."""
+    path = name if name.startswith("/") else os.path.join(_NETNS_FOLDER, name)
     if not name.startswith("/") and ("/" in name or name in (".", "..")):
         raise ValueError(f"netns: {name!r} is not a valid network namespace name")
     if not os.path.exists(path):
@@ -167,7 +174,8 @@ def _netns(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
     return FoundProcesses(None, path)
 
 
-def _cgroup(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+def _find_by_cgroup(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find a node by its cgroup, whose oldest process is taken as the main one."""
     folder = _group_folder(name)
     if folder is None:
         raise NotFound(f"there is no cgroup {name}")
@@ -176,30 +184,33 @@ def _cgroup(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
             f"cgroup: {name!r} is the root of a hierarchy and contains every process; specify the node's own"
             " cgroup"
         )
-    members = [member for pid in pids_in(folder) if (member := read(pid, foreign))]
+    members = [member for pid in pids_in(folder) if (member := read(pid, excluded))]
     if not members:
         raise NotFound(f"no process is in the cgroup {folder}")
-    first = min(members, key=lambda m: (m.started, m.pid))
-    return FoundProcesses(first, f"/proc/{first.pid}/ns/net", folder)
+    oldest = min(members, key=lambda process: (process.started, process.pid))
+    return FoundProcesses(oldest, f"/proc/{oldest.pid}/ns/net", folder)
 
 
 def _group_folder(name: str) -> str | None:
     """Resolve a cgroup, given as a full path or relative to any mounted hierarchy."""
-    if name.startswith(_GROUPS + "/"):
+    if name.startswith(_CGROUP_ROOT + "/"):
         candidates = [name]
     else:
-        below = name.strip("/")
+        relative_path = name.strip("/")
         mounts = (
-            [_GROUPS, *(e.path for e in os.scandir(_GROUPS) if e.is_dir())] if os.path.isdir(_GROUPS) else []
+            [_CGROUP_ROOT, *(entry.path for entry in os.scandir(_CGROUP_ROOT) if entry.is_dir())]
+            if os.path.isdir(_CGROUP_ROOT)
+            else []
         )
-        candidates = [os.path.join(mount, below) for mount in mounts if below]
+        candidates = [os.path.join(mount, relative_path) for mount in mounts if relative_path]
     for folder in candidates:
         if ".." not in folder.split("/") and os.path.exists(os.path.join(folder, "cgroup.procs")):
             return folder
     return None
 
 
-def _container_or_pod(method: str, name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+def _find_container_or_pod(method: str, name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find a container by name or ID, or a pod by UID, through its cgroup. Raises NotFound."""
     identifier = name
     if method == CONTAINER and container_engines.is_name(name):
         try:
@@ -222,7 +233,8 @@ def find_in(way: str, folder: str, foreign: ExcludedProcesses) -> FoundProcesses
     return FoundProcesses(main, f"/proc/{netns_holder.pid}/ns/net", folder, sandbox)
 
 
-def _unit(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+def _find_by_unit(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find a node by the cgroup of its systemd unit. Raises NotFound."""
     if not os.path.isdir(_SYSTEMD):
         raise NotFound(f"the unit {name} cannot be looked up: systemd is not running on this host")
     try:
@@ -240,15 +252,15 @@ def _unit(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
         raise NotFound(
             f"the systemd unit {name} is not running: {result.stderr.strip() or 'it has no cgroup'}"
         )
-    return _cgroup(group, excluded)
+    return _find_by_cgroup(group, excluded)
 
 
 _FINDERS: Mapping[str, Callable[[str, ExcludedProcesses], FoundProcesses]] = {
-    "pidfile": _pidfile,
-    "command": _command,
-    "netns": _netns,
-    "cgroup": _cgroup,
-    "unit": _unit,
-    CONTAINER: partial(_container_or_pod, CONTAINER),
-    POD: partial(_container_or_pod, POD),
+    "pidfile": _find_by_pidfile,
+    "command": _find_by_command,
+    "netns": _find_by_netns,
+    "cgroup": _find_by_cgroup,
+    "unit": _find_by_unit,
+    CONTAINER: partial(_find_container_or_pod, CONTAINER),
+    POD: partial(_find_container_or_pod, POD),
 }

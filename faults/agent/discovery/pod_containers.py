@@ -38,6 +38,7 @@ class PodContainers:
             for pid in [pid for pid in self._processes if pid not in alive][: _MAX_EXITED // 2]:
                 del self._processes[pid]
         for member in members:
+            # A different start time means that the process is new, even if its pid is known.
             if self._processes.get(member.pid, (None,))[0] != member.started:
                 self._processes.pop(member.pid, None)
                 if container := self._identify(member.pid):
@@ -56,16 +57,17 @@ class PodContainers:
     def _identify(self, pid: int) -> PodContainer | None:
         """Return a process's container, or None if the process is exiting."""
         try:
-            identity = _first_match(_ID, f"/proc/{pid}/cgroup")
-            name = self._names.get(identity) or _first_match(_TERMINATION_LOG, f"/proc/{pid}/mountinfo")
+            container_id = _first_match(_ID, f"/proc/{pid}/cgroup")
+            name = self._names.get(container_id) or _first_match(_TERMINATION_LOG, f"/proc/{pid}/mountinfo")
         except OSError:
             return None
-        if identity:
-            self._names[identity] = name
-        return PodContainer(name, identity)
+        if container_id:
+            self._names[container_id] = name
+        return PodContainer(name, container_id)
 
 
 def _first_match(pattern: re.Pattern[str], path: str) -> str:
+    """Return the first group of a pattern's first match in a file; empty if there is none."""
     with open(path, encoding="utf-8", errors="replace") as file:
         match = pattern.search(file.read())
     return match[1] if match else ""

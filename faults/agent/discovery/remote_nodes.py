@@ -25,18 +25,18 @@ def read_peers(
     A node's ports may be a plain list of numbers. Raises ValueError.
     """
     peers = {}
-    for name, given in addresses.items():
+    for name, peer_addresses in addresses.items():
         if name in own:
             continue
         try:
-            for one in given:
-                pack_address(one)
+            for address in peer_addresses:
+                pack_address(address)
         except (OSError, TypeError):
-            raise ValueError(f"{name}: {given!r} is not a list of IP addresses") from None
-        declared = ports.get(name)
-        if isinstance(declared, list):
-            declared = {str(port): port for port in declared}
-        peers[name] = peer(name, given, read_ports(name, declared))
+            raise ValueError(f"{name}: {peer_addresses!r} is not a list of IP addresses") from None
+        declared_ports = ports.get(name)
+        if isinstance(declared_ports, list):
+            declared_ports = {str(port): port for port in declared_ports}
+        peers[name] = peer(name, peer_addresses, read_ports(name, declared_ports))
     return peers
 
 

@@ -35,7 +35,10 @@ def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
 
 
 def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> None:
-    """Report the wipe, if any, and resume the start. Raises ValueError if none was requested."""
+    """Report the wipe, if any, and resume the start. Raises ValueError if none was requested.
+
+    ``gone`` is whether the wipe removed all data (None: unknown), and ``why`` gives the evidence.
+    """
     pending, node.replacement = node.replacement, None
     if pending is None:
         raise ValueError(f"{node.name} is not being replaced")
@@ -59,10 +62,10 @@ def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
 
 def finish_start(node: Node, error: str | None) -> bool:
     """End a start by the runner; return whether a fault interrupted it. Raises ValueError if none is due."""
-    ended, node.delegated = node.delegated, None
-    if ended is None:
+    on_finished, node.delegated = node.delegated, None
+    if on_finished is None:
         raise ValueError(f"{node.name} is not being started")
     interrupted = node.is_start_interrupted
     node.is_new = node.is_new and (interrupted or error is not None)
-    ended(error)
+    on_finished(error)
     return interrupted

@@ -15,9 +15,9 @@ from faults.agent.discovery.supervisor_state import SupervisorState, parse_state
 from faults.agent.event_loop import Loop, now
 from faults.agent.node_state import DOWN, Awaited, Node, QueuedCommand
 
-_DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
+_COMMAND_TIMEOUT_S, _APPEAR_TIMEOUT_S = 30.0, 20.0
 """Timeouts for a command, and for the node's process to appear after a restart command."""
-_SUPERVISOR_S, _ONCE_MORE_S = 1.0, 1.0
+_SUPERVISOR_S, _MAX_POLL_S = 1.0, 1.0
 _POLL_S = 0.1
 _POLICY_S = 5.0
 """The time for a container's restart policy to start it, before ``back`` does."""
@@ -40,61 +40,67 @@ def run_restart_command(
     delegate: Callable[[], None] | None = None,
     overdue: Callable[[], None] | None = None,
 ) -> None:
-    """Restart a node by running its ``back`` command on the host.
+    """Restart a node by running its ``start_command`` command on the host.
 
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
     """
-    before, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
+    state_before_start, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
 
-    def finish(why: str, kind: type[str] = str) -> None:
+    def finish(error: str, error_type: type[str] = str) -> None:
+        """Fail the start, unless the wait has already ended."""
         if node.awaited is awaited:
             node.awaited = None
-            awaited(None, kind(f"{node.name} was not restarted: {why}"))
+            awaited(None, error_type(f"{node.name} was not restarted: {error}"))
 
     def await_process() -> None:
-        timer.cancel()
-        if node.restart_offset is not None:  # ``back`` has reset the counter; a pending restart may follow
-            node.restart_offset = int(before.status != "exited") - exit_count
-        loop.after(_SEEN_WITHIN_S, partial(finish, "none of its processes appeared"))
+        """Wait for the node's process after the command has run, and watch for an early exit."""
+        overdue_timer.cancel()
+        if (
+            node.restart_offset is not None
+        ):  # ``start_command`` has reset the counter; a pending restart may follow
+            node.restart_offset = int(state_before_start.status != "exited") - exit_count
+        loop.after(_APPEAR_TIMEOUT_S, partial(finish, "none of its processes appeared"))
         if node.spec.state and crashed:
             _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
 
-    def after_failure(why: str, state: SupervisorState) -> bool:
+    def after_failure(error: str, state: SupervisorState) -> bool:
         """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes."""
-        if before.status and state.instance not in ("", before.instance):
+        if state_before_start.status and state.instance not in ("", state_before_start.instance):
             await_process()
         else:
-            finish(why, CommandFailure)
+            finish(error, CommandFailure)
         return True
 
-    def ended(why: str | None) -> None:
-        if not why:
+    def on_command_ended(error: str | None) -> None:
+        if not error:
             await_process()
         elif node.spec.state:
-            _poll_state(loop, node, awaited, partial(after_failure, why), 0.0)
+            _poll_state(loop, node, awaited, partial(after_failure, error), 0.0)
         else:
-            finish(why, CommandFailure)
+            finish(error, CommandFailure)
 
     def start_if_stopped(state: SupervisorState) -> bool:
-        """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
-        nonlocal before, exit_count
+        """Leave the node to its restart policy, if any: ``start_command`` would kill the policy's instance."""
+        nonlocal state_before_start, exit_count
         if state.status in ("running", "restarting") and now() < deadline:
             return False
-        before, exit_count = state, node.exit_count
+        state_before_start, exit_count = state, node.exit_count
         if node.restart_offset is not None and state.status in ("running", "restarting"):
             has_failed = (state.restarts or 0) > node.restart_offset + exit_count
             node.is_counter_lost = has_failed or state.status == "running"
-        _enqueue(loop, node, back)
+        _enqueue(loop, node, start_command)
         return True
 
-    back = QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended, delegate=delegate)
+    start_command = QueuedCommand(
+        node.spec.back, lambda: node.awaited is awaited, on_command_ended, delegate=delegate
+    )
     node.awaited = awaited
-    timer = loop.after(_OVERDUE_S, lambda: overdue() if overdue and node.awaited is awaited else None)
+    overdue_timer = loop.after(_OVERDUE_S, lambda: overdue() if overdue and node.awaited is awaited else None)
     if node.spec.state:
         _poll_state(loop, node, awaited, start_if_stopped, 0.0)
     else:
-        _enqueue(loop, node, back)
+        _enqueue(loop, node, start_command)
 
 
 def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorState) -> bool:
@@ -111,11 +117,11 @@ def _poll_state(
 ) -> None:
     """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends."""
 
-    def received(state: SupervisorState) -> None:
+    def on_state(state: SupervisorState) -> None:
         if node.awaited is awaited and not handle(state):
-            _poll_state(loop, node, awaited, handle, min(max(2 * delay_s, _POLL_S), _ONCE_MORE_S))
+            _poll_state(loop, node, awaited, handle, min(max(2 * delay_s, _POLL_S), _MAX_POLL_S))
 
-    loop.after(delay_s, partial(read_state, loop, node, received, lambda: node.awaited is awaited))
+    loop.after(delay_s, partial(read_state, loop, node, on_state, lambda: node.awaited is awaited))
 
 
 def read_state(
@@ -133,36 +139,42 @@ def read_state(
 
 
 def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
-    """Run the node's ``down`` command, if any, so that its supervisor does not restart it."""
+    """Run the node's ``down`` command, if any, so that its supervisor does not restart it.
 
-    def ended(why: str | None) -> None:
-        if why:
+    ``complain`` receives a warning if the command fails.
+    """
+
+    def on_command_ended(error: str | None) -> None:
+        if error:
             complain(
-                f"{node.name} might be restarted by its supervisor, because its stop command failed: {why}"
+                f"{node.name} might be restarted by its supervisor, because its stop command failed: {error}"
             )
 
     if node.spec.down:
-        _enqueue(loop, node, QueuedCommand(node.spec.down, lambda: node.want.status == DOWN, ended))
+        _enqueue(
+            loop, node, QueuedCommand(node.spec.down, lambda: node.want.status == DOWN, on_command_ended)
+        )
 
 
 def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[[], None]) -> None:
     """Wait for the node's supervisor to restart it; call ``otherwise`` on timeout.
 
     A late restart is better than two instances. To allow for backoff, the timeout is 1 s plus twice the
-    supervisor's last delay, up to ``_SEEN_WITHIN_S``.
+    supervisor's last delay, up to ``_APPEAR_TIMEOUT_S``.
     """
 
-    def finish() -> None:
+    def on_timeout() -> None:
         if node.awaited is seen:
             node.awaited = None
             otherwise()
 
     node.awaited = seen
-    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _SEEN_WITHIN_S), finish)
+    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _APPEAR_TIMEOUT_S), on_timeout)
 
 
-def _enqueue(loop: Loop, node: Node, order: QueuedCommand) -> None:
-    node.orders.append(order)
+def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
+    """Queue a host command for the node, and start it if no other is queued."""
+    node.orders.append(command)
     if len(node.orders) == 1:
         _run_next(loop, node)
 
@@ -173,35 +185,35 @@ def _run_next(loop: Loop, node: Node) -> None:
         node.orders.pop(0)
     if not node.orders:
         return
-    order = node.orders[0]
+    command = node.orders[0]
 
-    def ended() -> None:
+    def on_exit() -> None:
         loop.forget(running.pidfd)
-        late.cancel()
-        why = running.failure()
-        if why and now() >= deadline:
-            why = f"{' '.join(order.argv)}: it timed out after {_DONE_WITHIN_S:g} s"
-        if why is None and order.printed:
-            order.printed(running.last_line)
-        finish(why)
+        timeout_timer.cancel()
+        error = running.failure()
+        if error and now() >= deadline:
+            error = f"{' '.join(command.argv)}: it timed out after {_COMMAND_TIMEOUT_S:g} s"
+        if error is None and command.printed:
+            command.printed(running.last_line)
+        finish(error)
 
-    def finish(why: str | None) -> None:
-        order.ended(why)  # first, so that a command that it queues does not start twice
+    def finish(error: str | None) -> None:
+        command.ended(error)  # first, so that a command that it queues does not start twice
         node.orders.pop(0)
         _run_next(loop, node)
 
-    if order.delegate:  # the runner limits its time
+    if command.delegate:  # the runner limits its time
         node.delegated, node.is_start_interrupted = finish, False
-        order.delegate()
+        command.delegate()
         return
     try:
-        running = CommandRun(order.argv)
+        running = CommandRun(command.argv)
     except OSError as problem:
         finish(str(problem.strerror))
         return
-    deadline = now() + _DONE_WITHIN_S
-    late = loop.at(deadline, running.end)
-    loop.when_readable(running.pidfd, ended)
+    deadline = now() + _COMMAND_TIMEOUT_S
+    timeout_timer = loop.at(deadline, running.end)
+    loop.when_readable(running.pidfd, on_exit)
 
 
 def is_stopping(node: Node) -> bool:

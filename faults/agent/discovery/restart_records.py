@@ -17,7 +17,7 @@ from faults.agent.processes.members import ExcludedProcesses, Member, members
 from faults.agent.processes.spawn import Identity, Stdio, result_of, spawn
 from faults.agent.undo import UndoLog
 
-_BACK_WITHIN_S = 30.0
+_RESTART_TIMEOUT_S = 30.0
 
 
 class RestartRecord:
@@ -30,8 +30,8 @@ class RestartRecord:
     def __init__(self, undo: UndoLog, place: NodeLocation, how: Mapping[str, Any]) -> None:
         self._undo = undo
         self._location = place
-        self._how = how
-        self._number: int | None = None
+        self._start_settings = how
+        self._undo_record: int | None = None
         self.identity: Identity | None = None
 
     def capture_identity(self, process: Member) -> None:
@@ -43,28 +43,28 @@ class RestartRecord:
 
     def record_undo(self) -> None:
         """Write the undo record before the node is killed. Raises OSError."""
-        if self._number is None:
+        if self._undo_record is None:
             identity = self.identity._asdict() if self.identity else None
             location = {
                 "inode": self._location.inode,
                 "shared": self._location.shared,
                 "find": list(self._location.what),
             }
-            fields: dict[str, Any] = {**self._how, **location, "identity": identity}
-            self._number = self._undo.record_undo("down", node=self._location.name, **fields)
+            fields: dict[str, Any] = {**self._start_settings, **location, "identity": identity}
+            self._undo_record = self._undo.record_undo("down", node=self._location.name, **fields)
 
     def follow(self) -> None:
         """Rewrite an open undo record after the node's description changed. Raises OSError."""
-        if (former := self._number) is not None:
-            self._number = None
+        if (previous_record := self._undo_record) is not None:
+            self._undo_record = None
             self.record_undo()
-            self._undo.done(former)
+            self._undo.done(previous_record)
 
     def done(self) -> None:
         """Discard the undo record once the node no longer needs a restart."""
-        if self._number is not None:
-            self._undo.done(self._number)
-            self._number = None
+        if self._undo_record is not None:
+            self._undo.done(self._undo_record)
+            self._undo_record = None
 
 
 def identity_of(pid: int) -> Identity:
@@ -78,17 +78,21 @@ def identity_of(pid: int) -> Identity:
     with open(f"/proc/{pid}/cgroup") as file:
         for line in file:
             _, controllers, path = line.rstrip("\n").split(":", 2)
-            folders += _folders(controllers, path)
-    groups = [int(g) for g in status.get("Groups", "").split()]
+            folders += _cgroup_folders(controllers, path)
+    groups = [int(gid) for gid in status.get("Groups", "").split()]
     return Identity(int(status["Uid"].split()[1]), int(status["Gid"].split()[1]), groups, folders)
 
 
-def _folders(controllers: str, path: str) -> list[str]:
+def _cgroup_folders(controllers: str, path: str) -> list[str]:
+    """Resolve a line of /proc/PID/cgroup to a list of one folder; empty for a root or unmounted cgroup."""
     if path == "/":
         return []
     mounts = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"]
     if controllers:
-        mounts = [f"/sys/fs/cgroup/{c.removeprefix('name=')}" for c in (controllers, *controllers.split(","))]
+        mounts = [
+            f"/sys/fs/cgroup/{controller.removeprefix('name=')}"
+            for controller in (controllers, *controllers.split(","))
+        ]
     for mount in mounts:
         folder = mount + path
         if os.path.exists(os.path.join(folder, "cgroup.procs")):
@@ -102,7 +106,7 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
     Does nothing if the node is already running or its private namespace contains any process.
     """
     if "back" in record:
-        error = None if _is_found(record) else host_command.run(record["back"], _BACK_WITHIN_S)
+        error = None if _is_running(record) else host_command.run(record["back"], _RESTART_TIMEOUT_S)
         # A removed container can never be restarted, so its record would stay forever.
         return None if error and "no such container" in error.lower() else error
     inode = int(record["inode"])
@@ -110,7 +114,7 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
     if namespace is None:
         return f"{record['node']} cannot be started again: its network namespace is gone"
     try:
-        if _is_found(record):
+        if _is_running(record):
             return None
         if not record["shared"] and members([inode], ExcludedProcesses())[inode]:
             return None
@@ -131,7 +135,8 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
     return f"{record['node']} could not be started again: {error}" if error else None
 
 
-def _is_found(record: Mapping[str, Any]) -> bool:
+def _is_running(record: Mapping[str, Any]) -> bool:
+    """Return whether the node that an undo record describes has a main process now."""
     try:
         return find(Description(*record["find"]), ExcludedProcesses()).main is not None
     except (NotFound, ValueError):

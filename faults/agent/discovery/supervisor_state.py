@@ -25,18 +25,20 @@ class SupervisorState(NamedTuple):
 
 def parse_state(line: str) -> SupervisorState:
     """Parse ``STATUS CODE RESTARTS INSTANCE``, or a unit's properties as ``NAME=VALUE`` words."""
-    words = line.split()
-    if not words or "=" not in words[0]:
-        status, code, restarts, *instance = (*words, "", "", "")
-        return SupervisorState(status, _number(code) or 0, _number(restarts), " ".join(instance).strip())
-    unit = {name: value for name, _, value in (word.partition("=") for word in words)}
-    status = "exited" if unit.get("ActiveState") in ("inactive", "failed") else "running"
-    number = _number(unit.get("ExecMainStatus", "")) or 0
+    fields = line.split()
+    if not fields or "=" not in fields[0]:
+        status, code, restarts, *instance = (*fields, "", "", "")  # missing fields are empty
+        return SupervisorState(
+            status, _parse_int(code) or 0, _parse_int(restarts), " ".join(instance).strip()
+        )
+    properties = {name: value for name, _, value in (field.partition("=") for field in fields)}
+    status = "exited" if properties.get("ActiveState") in ("inactive", "failed") else "running"
+    code_or_signal = _parse_int(properties.get("ExecMainStatus", "")) or 0
     return SupervisorState(
-        "restarting" if unit.get("SubState", "").startswith("auto-restart") else status,
-        -number if unit.get("ExecMainCode") in _KILLED else number,
-        _number(unit.get("NRestarts", "")),
-        unit.get("ExecMainStartTimestampMonotonic", "").lstrip("0"),
+        "restarting" if properties.get("SubState", "").startswith("auto-restart") else status,
+        -code_or_signal if properties.get("ExecMainCode") in _KILLED else code_or_signal,
+        _parse_int(properties.get("NRestarts", "")),
+        properties.get("ExecMainStartTimestampMonotonic", "").lstrip("0"),
     )
 
 
@@ -51,5 +53,5 @@ def unit_commands(unit: str) -> dict[str, list[str]]:
     }
 
 
-def _number(text: str) -> int | None:
+def _parse_int(text: str) -> int | None:
     return int(text) if text.isdecimal() else None

@@ -26,12 +26,12 @@ from faults.agent.processes.members import Member, start_time
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.timeline import Timeline
 
-_EVERY_S, _WHILE_DOWN_S = 0.15, 0.03
-_SHARE = 0.05
+_POLL_S, _POLL_WHILE_DOWN_S = 0.15, 0.03
+_MAX_CPU_FRACTION = 0.05
 """Maximum fraction of a core spent on polling, except that the interval never exceeds 0.5 s."""
-_LEAST_OFTEN_S = 0.5
-_AHEAD_S = 0.03
-_SLOW_S = 5.0
+_MAX_POLL_S = 0.5
+_CHANGE_MARGIN_S = 0.03
+_SLOW_SUPERVISOR_S = 5.0
 """Restart delay assumed for a supervisor that took longer than the fault lasted."""
 
 
@@ -57,12 +57,12 @@ class NodeTracker:
         self._loop = loop
         self._emit = emit
         self._nodes = nodes
-        self._ground = ground
+        self._attached = ground
         self._clocks = clocks
         self._timeline = timeline
         self.moved: Callable[[], None] = _ignore_move
         """Callback for changes of node locations or addresses."""
-        self._us = os.getpid()
+        self._own_pid = os.getpid()
         self._checked_at: dict[str, float] = {}
         self._reported_problems: dict[str, str] = {}
         self._is_polling = False
@@ -71,11 +71,11 @@ class NodeTracker:
         """Record the initial processes of a newly attached node."""
         if not self._is_polling:
             self._is_polling = True
-            self._loop.after(_EVERY_S, self._tick)
+            self._loop.after(_POLL_S, self._tick)
         members = self._nodes.members([node])[node.name]
-        node.known = {m.pid: m.started for m in members}
+        node.known = {member.pid: member.started for member in members}
         self._checked_at[node.name] = now()
-        self._update_main(node, _main(node, members, _location(node).main or _first(members)))
+        self._update_main(node, _main_process(node, members, _location(node).main or _oldest(members)))
         self._nodes.audit.attached(node)
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
@@ -83,21 +83,21 @@ class NodeTracker:
 
         Their previous processes and namespaces are restored and released.
         """
-        left = []
-        for name, what in wanted.items():
+        released = []
+        for name, description in wanted.items():
             node, location = self._nodes[name], _location(self._nodes[name])
-            if what == (None if location.nothing else location.what):
+            if description == (None if location.nothing else location.what):
                 continue
             self._clocks.leave(node)
             self._nodes.leave(node)
-            left += [] if location.away else [node]
-            location.reset(what)
+            released += [] if location.away else [node]
+            location.reset(description)
             node.known = {}
             self._checked_at.pop(name, None)
             if node.revival:
                 node.revival.follow()
         self.poll()
-        absent = [node for node in left if node.place.away]
+        absent = [node for node in released if node.place.away]
         if absent:
             self._timeline.follow_locations()
             self.moved()
@@ -116,7 +116,7 @@ class NodeTracker:
             if node.revival:
                 node.revival.done()
 
-        def left(problems: list[str]) -> None:
+        def make_peers(problems: list[str]) -> None:
             for node in nodes:
                 location = _location(node)
                 self._nodes.leave(node)
@@ -127,39 +127,45 @@ class NodeTracker:
             self.moved()
             done(problems)
 
-        self._timeline.exclude_nodes(names, lambda problems: self._nodes.when_quiet(partial(left, problems)))
+        self._timeline.exclude_nodes(
+            names, lambda problems: self._nodes.when_quiet(partial(make_peers, problems))
+        )
 
     def _tick(self) -> None:
-        began = now()
-        coming = self._timeline.next_at
-        if coming is not None and 0 < coming - began < _AHEAD_S:
-            self._loop.at(coming + _AHEAD_S, self._tick)  # polling must not delay a scheduled change
+        """Poll the nodes and schedule the next poll, backing off if polling uses too much CPU time."""
+        started_at = now()
+        next_change_at = self._timeline.next_at
+        if next_change_at is not None and 0 < next_change_at - started_at < _CHANGE_MARGIN_S:
+            self._loop.at(
+                next_change_at + _CHANGE_MARGIN_S, self._tick
+            )  # polling must not delay a scheduled change
             return
-        before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
+        cpu_time_before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
         self.poll()
-        elapsed_s = time.thread_time() - before
-        every = _WHILE_DOWN_S if self._any_down() else _EVERY_S
-        self._loop.after(min(max(every, elapsed_s / _SHARE), _LEAST_OFTEN_S), self._tick)
+        cpu_s = time.thread_time() - cpu_time_before
+        interval_s = _POLL_WHILE_DOWN_S if self._any_down() else _POLL_S
+        self._loop.after(min(max(interval_s, cpu_s / _MAX_CPU_FRACTION), _MAX_POLL_S), self._tick)
 
     def _any_down(self) -> bool:
         """Return whether any node must stay down, in which case its supervisor may restart it."""
         return any(
-            n.place.found and (n.want.status == DOWN or n.replacement) for n in self._nodes.all.values()
+            node.place.found and (node.want.status == DOWN or node.replacement)
+            for node in self._nodes.all.values()
         )
 
     def poll(self) -> None:
         """Poll every discovered node once."""
-        nodes = [n for n in self._nodes.all.values() if n.place.found]
-        changes = {n.name: change for n in nodes if (change := self._check_location(n))}
-        if self._ground.update_sharing() or any(change.moved for change in changes.values()):
+        nodes = [polled for polled in self._nodes.all.values() if polled.place.found]
+        changes = {polled.name: change for polled in nodes if (change := self._check_location(polled))}
+        if self._attached.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
             self.moved()
         members = self._nodes.members(nodes)
-        mixed = self._shared_namespace_members(nodes)
+        shared_members_before = self._shared_namespace_members(nodes)
         for node in nodes:
             self._check_processes(node, members[node.name], changes.get(node.name))
             self._checked_at[node.name] = now()
-        if self._shared_namespace_members(nodes) != mixed:
+        if self._shared_namespace_members(nodes) != shared_members_before:
             self.moved()
 
     @staticmethod
@@ -172,13 +178,13 @@ class NodeTracker:
     def _check_location(self, node: Node) -> _Change | None:
         """Refresh the node's location and return the change, or None."""
         location = _location(node)
-        before = location.main
+        previous_main = location.main
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
-            processes = self._ground.rediscover(location)
+            processes = self._attached.rediscover(location)
             if processes and processes.group != location.group and location.named:
-                self._ground.renew(node)
+                self._attached.renew(node)
             moved = location.update(processes) if processes else self._release_namespace(node)
         except (FileNotFoundError, ProcessLookupError):
             return None  # its process exited during the poll
@@ -186,16 +192,17 @@ class NodeTracker:
             self._report_problem(node, str(problem))
             return None
         self._reported_problems.pop(node.name, None)
-        readdressed = location.refresh_addresses()
+        addresses_changed = location.refresh_addresses()
         if moved:
-            why = (
+            reason = (
                 "it has left its network namespace" if location.away else "it is in another network namespace"
             )
-            return _Change(why, moved=True)
-        if readdressed:
+            return _Change(reason, moved=True)
+        if addresses_changed:
             return _Change("its addresses have changed", moved=True)
         if location.main and (
-            not before or (before.pid, before.started) != (location.main.pid, location.main.started)
+            not previous_main
+            or (previous_main.pid, previous_main.started) != (location.main.pid, location.main.started)
         ):
             return _Change("its process was replaced by another process", moved=False)
         return None
@@ -205,12 +212,13 @@ class NodeTracker:
         location = _location(node)
         if location.away or node.forked or self._nodes.members([node])[node.name]:
             return False
-        if self._ground.in_host_namespace(location) or location.is_bind_mounted():
+        if self._attached.in_host_namespace(location) or location.is_bind_mounted():
             return False
         location.leave()
         return True
 
     def _report_problem(self, node: Node, text: str) -> None:
+        """Emit a tracking problem, unless it repeats the node's previous one."""
         if self._reported_problems.get(node.name) != text:
             self._reported_problems[node.name] = text
             self._emit(
@@ -220,27 +228,36 @@ class NodeTracker:
     # --- processes
 
     def _check_processes(self, node: Node, members: list[Member], change: _Change | None) -> None:
-        why, moved = change or (None, False)
-        fresh = [m for m in members if self._nodes.is_new(node, m)]
-        strangers = [m for m in fresh if m.parent not in (*node.known, self._us)]
-        kill_obsolete(node, (m.pid for m in fresh))
-        first = not node.known
-        node.known = {m.pid: m.started for m in members}
-        self._detect_supervisor(node, strangers, members)
-        self._update_main(node, _main(node, members, _location(node).main if why else _first(members)))
-        if not why and not strangers:
+        """Record a node's current processes, and reapply its faults if it has moved or has new ones.
+
+        A new process counts as external unless the agent or one of the node's known processes is its parent.
+        """
+        reason, moved = change or (None, False)
+        new_members = [member for member in members if self._nodes.is_new(node, member)]
+        external_members = [
+            member for member in new_members if member.parent not in (*node.known, self._own_pid)
+        ]
+        kill_obsolete(node, (member.pid for member in new_members))
+        had_no_processes = not node.known
+        node.known = {member.pid: member.started for member in members}
+        self._detect_supervisor(node, external_members, members)
+        self._update_main(
+            node, _main_process(node, members, _location(node).main if reason else _oldest(members))
+        )
+        if not reason and not external_members:
             return
-        if node.forked and node.pid is not None and not strangers and not moved:
+        if node.forked and node.pid is not None and not external_members and not moved:
             return  # the agent just started this process, with its faults already applied
         held = self._timeline.concerns(node.name, moved=moved) and bool(members)
-        if why is None and not held and not first and node.ended_at is None:
+        if reason is None and not held and not had_no_processes and node.ended_at is None:
             return
-        self._apply(node, strangers, why or "a new process appeared", moved=moved, held=held)
+        self._apply(node, external_members, reason or "a new process appeared", moved=moved, held=held)
 
     def _update_main(self, node: Node, main: Member | None) -> None:
+        """Watch the node's main process, and record its supervisor and identity for a later restart."""
         if main is not None:
             self._nodes.watch_main(node.name, main.pid)
-            if main.parent not in (0, 1, self._us) and main.pid == node.pid and not node.unwanted:
+            if main.parent not in (0, 1, self._own_pid) and main.pid == node.pid and not node.unwanted:
                 node.supervisor, node.command = main.parent, command_line(main.pid)
             if node.revival and not node.unwanted:
                 node.revival.capture_identity(main)
@@ -252,44 +269,52 @@ class NodeTracker:
         started_at = min(map(start_time, new_members))
         if node.unwanted or node.ended_at is not None:
             node.supervisor_s = max(0.0, started_at - (node.ended_at or started_at))
-        elif any(m.parent == node.supervisor and command_line(m.pid) == node.command for m in new_members):
+        elif any(
+            member.parent == node.supervisor and command_line(member.pid) == node.command
+            for member in new_members
+        ):
             # The supervisor restarted the node after the agent did. Two instances would harm the node and the
             # supervisor would keep retrying, so kill the agent's instance. The command line is compared
             # because the supervisor may also run unrelated programs.
-            node.supervisor_s = _SLOW_S
-            for own_pid in (m.pid for m in members if (m.pid, m.parent) == (node.pid, self._us)):
+            node.supervisor_s = _SLOW_SUPERVISOR_S
+            for own_pid in (
+                member.pid for member in members if (member.pid, member.parent) == (node.pid, self._own_pid)
+            ):
                 node.expected, node.released_at = True, now()
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(own_pid, signal.SIGKILL)
 
-    def _apply(self, node: Node, new_members: list[Member], why: str, *, moved: bool, held: bool) -> None:
-        """Apply the active faults to new processes or namespaces, then emit a ``place`` event."""
-        polled_at = self._checked_at.get(node.name)
-        start_times = [start_time(m) for m in new_members]
-        since = min(start_times, default=polled_at or now())
-        if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process
-            since = max(polled_at, since)
-        left = 1
+    def _apply(self, node: Node, new_members: list[Member], reason: str, *, moved: bool, held: bool) -> None:
+        """Apply the active faults to new processes or namespaces, then emit a ``place`` event.
 
-        def done(_: object = None) -> None:
-            nonlocal left
-            left -= 1
-            if not left:
-                self._emit_location(node, why, max(0.0, now() - since) if held else 0.0)
+        ``held`` means that a fault is active on the node, so the time until it is reapplied counts as leaked.
+        """
+        polled_at = self._checked_at.get(node.name)
+        start_times = [start_time(member) for member in new_members]
+        unfaulted_since = min(start_times, default=polled_at or now())
+        if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process
+            unfaulted_since = max(polled_at, unfaulted_since)
+        pending = 1
+
+        def step_done(_: object = None) -> None:
+            nonlocal pending
+            pending -= 1
+            if not pending:
+                self._emit_location(node, reason, max(0.0, now() - unfaulted_since) if held else 0.0)
 
         if node.want.status in (DOWN, PAUSED) and new_members and node.task is None and not node.starting:
-            left += 1
-            self._nodes.reapply_status(node, since, done)
+            pending += 1
+            self._nodes.reapply_status(node, unfaulted_since, step_done)
         if self._clocks.holds(node.name) and new_members:
-            left += 1
-            self._clocks.follow(node, done)
+            pending += 1
+            self._clocks.follow(node, step_done)
         if moved or new_members:
             self._timeline.follow(node.name)
-        done()
+        step_done()
 
-    def _emit_location(self, node: Node, why: str, leaked_s: float) -> None:
+    def _emit_location(self, node: Node, reason: str, leaked_s: float) -> None:
         location = _location(node)
-        pids = sorted(m.pid for m in self._nodes.members([node])[node.name])
+        pids = sorted(member.pid for member in self._nodes.members([node])[node.name])
         if pids:
             node.ended_at = None
         self._emit(
@@ -298,9 +323,9 @@ class NodeTracker:
             addresses=list(location.addresses),
             pids=pids,
             netns=location.inode,
-            why=why,
+            why=reason,
             leaked_s=round(leaked_s, 6),
-            **_log(node),
+            **_log_field(node),
         )
 
 
@@ -308,19 +333,19 @@ def describe(nodes: Nodes, chosen: list[Node]) -> Mapping[str, object]:
     """Return the nodes' locations and processes for the reply to ``attach``."""
     members = nodes.members(chosen)
     return {
-        n.name: {
-            "addresses": list(n.place.addresses),
-            "pids": sorted(m.pid for m in members[n.name]),
-            "netns": n.place.inode,
-            **_log(n),
-            "shared": n.place.shared,
-            "since": min((round(start_time(m), 6) for m in members[n.name]), default=None),
+        node.name: {
+            "addresses": list(node.place.addresses),
+            "pids": sorted(member.pid for member in members[node.name]),
+            "netns": node.place.inode,
+            **_log_field(node),
+            "shared": node.place.shared,
+            "since": min((round(start_time(member), 6) for member in members[node.name]), default=None),
         }
-        for n in chosen
+        for node in chosen
     }
 
 
-def _log(node: Node) -> Mapping[str, object]:
+def _log_field(node: Node) -> Mapping[str, object]:
     """Return the ``log`` field for a named container, whose log path comes from its engine."""
     return {"log": node.spec.log} if _location(node).named else {}
 
@@ -330,17 +355,18 @@ def _ignore_move() -> None:
 
 
 def _location(node: Node) -> NodeLocation:
+    """Return a discovered node's location, with its narrower type."""
     assert isinstance(node.place, NodeLocation)
     return node.place
 
 
-def _main(node: Node, members: list[Member], candidate: Member | None) -> Member | None:
+def _main_process(node: Node, members: list[Member], candidate: Member | None) -> Member | None:
     """Return the node's main process: ``candidate``, unless that is in another container of the pod."""
     location, container = _location(node), node.spec.container
     if candidate and location.is_sidecar(candidate.pid, container):
-        return _first([m for m in members if not location.is_sidecar(m.pid, container)])
+        return _oldest([member for member in members if not location.is_sidecar(member.pid, container)])
     return candidate
 
 
-def _first(members: list[Member]) -> Member | None:
-    return min(members, key=lambda m: (m.started, m.pid), default=None)
+def _oldest(members: list[Member]) -> Member | None:
+    return min(members, key=lambda member: (member.started, member.pid), default=None)

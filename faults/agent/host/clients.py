@@ -22,7 +22,7 @@ from faults.agent.json_lines import LineReader, LineWriter, encode
 
 _EVENT = b'{"event"'
 _ID = re.compile(rb'\{"id": ?(\d+)')
-_SHIFT = 40
+_ID_BITS = 40
 _TIMEOUT_S = 10.0
 """Timeout for a new connection to send ``hello``, and for draining output."""
 _BACKLOG = 16
@@ -34,31 +34,31 @@ class Connection:
     def __init__(self, loop: Loop, sock: socket.socket, line: Callable[[Connection, bytes], None]) -> None:
         self._loop = loop
         self._sock = sock
-        self._line = line
+        self._on_line = line
         self.peer = int(struct.unpack("=iII", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0])
         self.ended: Callable[[], None] = lambda: None
-        self._open = True
+        self._is_open = True
         self._writer = LineWriter(loop, sock.fileno(), self.close)
-        LineReader(loop, sock.fileno(), self._take, self.close)
+        LineReader(loop, sock.fileno(), self._handle_received, self.close)
 
-    def _take(self, line: bytes) -> None:
-        if self._open:
-            self._line(self, line)
+    def _handle_received(self, line: bytes) -> None:
+        if self._is_open:
+            self._on_line(self, line)
 
     def send(self, line: bytes) -> None:
         """Send a line, unless the connection is closed."""
-        if self._open:
+        if self._is_open:
             self._writer.write(line)
 
     def drain(self) -> None:
         """Block until all output is sent, the peer disconnects, or the timeout expires."""
-        if self._open:
+        if self._is_open:
             self._writer.drain(_TIMEOUT_S)
 
     def close(self) -> None:
         """Close the connection and call ``ended``. Idempotent."""
-        if self._open:
-            self._open = False
+        if self._is_open:
+            self._is_open = False
             self._loop.forget(self._sock.fileno())
             self._sock.close()
             self.ended()
@@ -87,9 +87,9 @@ class SocketChannel:
         self._describe = describe
         self._greet = greet
         self._client: Connection | None = None
-        self._count = 0
+        self._connection_number = 0
         self._hello: Mapping[str, Any] = {}
-        self._line: Callable[[bytes], None] = lambda _: None
+        self._on_line: Callable[[bytes], None] = lambda _: None
         self.gone_at = now()
         """Monotonic time since which no client has been connected."""
         self.left = False
@@ -111,7 +111,7 @@ class SocketChannel:
 
     def open(self, line: Callable[[bytes], None], end: Callable[[], None]) -> None:
         """Start accepting connections. A disconnect never calls ``end``."""
-        self._line = line
+        self._on_line = line
         self._listener.listen(_BACKLOG)
         self._listener.setblocking(False)
         self._loop.when_readable(self._listener.fileno(), self._accept)
@@ -124,9 +124,9 @@ class SocketChannel:
                 self._client.send(numbered)
             return
         match = _ID.match(line)
-        if self._client and match and int(match[1]) >> _SHIFT == self._count:
-            number = int(match[1]) & ((1 << _SHIFT) - 1)
-            self._client.send(b'{"id": %d%s' % (number, line[match.end() :]))
+        if self._client and match and int(match[1]) >> _ID_BITS == self._connection_number:
+            request_id = int(match[1]) & ((1 << _ID_BITS) - 1)
+            self._client.send(b'{"id": %d%s' % (request_id, line[match.end() :]))
 
     def drain(self) -> None:
         """Block until all output has been sent to the client."""
@@ -140,76 +140,82 @@ class SocketChannel:
     # --- connections
 
     def _accept(self) -> None:
+        """Accept a connection, which must send ``hello`` within the timeout."""
         try:
             sock, _ = self._listener.accept()
         except OSError:
             return
         sock.setblocking(False)
-        guest = Connection(self._loop, sock, self._handle_line)
-        leave = self._loop.after(_TIMEOUT_S, lambda: self._on_hello_timeout(guest))
-        guest.ended = leave.cancel
+        connection = Connection(self._loop, sock, self._handle_line)
+        hello_timer = self._loop.after(_TIMEOUT_S, lambda: self._on_hello_timeout(connection))
+        connection.ended = hello_timer.cancel
 
-    def _on_hello_timeout(self, guest: Connection) -> None:
-        if guest is not self._client:
-            guest.close()
+    def _on_hello_timeout(self, connection: Connection) -> None:
+        if connection is not self._client:
+            connection.close()
 
-    def _handle_line(self, guest: Connection, line: bytes) -> None:
+    def _handle_line(self, connection: Connection, line: bytes) -> None:
         """Handle a line: a request from the current client, or the handshake of a new connection."""
-        if guest is self._client:
-            self._request(line)
+        if connection is self._client:
+            self._forward_request(line)
             return
         try:
             request = json.loads(line)
-            number, action = int(request["id"]), str(request["do"])
-            run, seen = str(request.get("run", "")), int(request.get("seen") or 0)
+            request_id, action = int(request["id"]), str(request["do"])
+            run, last_seen_event = str(request.get("run", "")), int(request.get("seen") or 0)
         except (ValueError, KeyError, TypeError):
-            guest.close()
+            connection.close()
             return
         if action == "holder":
-            guest.send(encode({"id": number, "ok": self._describe()}))
+            connection.send(encode({"id": request_id, "ok": self._describe()}))
         elif action != "hello":
-            _refuse(guest, number, "the first request must be 'hello', with the run ID", "refused")
+            _refuse(connection, request_id, "the first request must be 'hello', with the run ID", "refused")
         elif run != self._run and self.gives_way():
             return  # the next daemon replies, after this one has healed and exited
         elif run != self._run:
-            _refuse(guest, number, lock_message(self._describe()), "held")
+            _refuse(connection, request_id, lock_message(self._describe()), "held")
         else:
-            self._welcome(guest, line, request, seen)
+            self._adopt_client(connection, line, request, last_seen_event)
 
-    def _welcome(self, guest: Connection, line: bytes, hello: Mapping[str, Any], seen: int) -> None:
-        before, self._client = self._client, guest
-        if before:
-            before.ended = _ignore_close
-            before.close()
-        guest.ended = self._client_ended
-        self._count += 1
+    def _adopt_client(
+        self, connection: Connection, line: bytes, hello: Mapping[str, Any], last_seen_event: int
+    ) -> None:
+        """Make a connection the current client, answer its ``hello``, and replay the events it missed."""
+        previous, self._client = self._client, connection
+        if previous:
+            previous.ended = _ignore_close
+            previous.close()
+        connection.ended = self._client_ended
+        self._connection_number += 1
         self._hello = {**hello, "again": self.left}
         self.left = True
-        self._events.acknowledge(seen)
-        lost, kept = self._events.after(seen)
-        self._request(line)  # the reply to hello must precede the replayed events
-        if lost:
-            guest.send(encode({"event": "lost", "at": round(now(), 6), "count": lost}))
-        for event in kept:
-            guest.send(event)
+        self._events.acknowledge(last_seen_event)
+        lost_count, missed_events = self._events.after(last_seen_event)
+        self._forward_request(line)  # the reply to hello must precede the replayed events
+        if lost_count:
+            connection.send(encode({"event": "lost", "at": round(now(), 6), "count": lost_count}))
+        for event in missed_events:
+            connection.send(event)
 
     def _client_ended(self) -> None:
         self._client = None
         self.gone_at = now()
 
-    def _request(self, line: bytes) -> None:
-        if b'"ack"' in line and self._acknowledged(line):
+    def _forward_request(self, line: bytes) -> None:
+        """Pass a request to the agent, with the connection number in the high bits of its ID."""
+        if b'"ack"' in line and self._handle_ack(line):
             return
         match = _ID.match(line)
-        if match is None or int(match[1]) >> _SHIFT:
+        if match is None or int(match[1]) >> _ID_BITS:
             line = _with_id_first(line)
             match = _ID.match(line)
-        if match and not int(match[1]) >> _SHIFT:
-            number = int(match[1]) | self._count << _SHIFT
-            line = b'{"id": %d%s' % (number, line[match.end() :])
-        self._line(line)
+        if match and not int(match[1]) >> _ID_BITS:
+            request_id = int(match[1]) | self._connection_number << _ID_BITS
+            line = b'{"id": %d%s' % (request_id, line[match.end() :])
+        self._on_line(line)
 
-    def _acknowledged(self, line: bytes) -> bool:
+    def _handle_ack(self, line: bytes) -> bool:
+        """If the line is an ``ack`` request, discard the events that it acknowledges and return True."""
         with contextlib.suppress(ValueError, KeyError, TypeError):
             request = json.loads(line)
             if request["do"] == "ack":
@@ -223,25 +229,28 @@ def lock_message(holder: Mapping[str, Any]) -> str:
     owner = f" of {holder['owner']}" if holder.get("owner") else ""
     text = f"this host is held by run {holder.get('run')}{owner} since {holder.get('since')}"
     if holder.get("client") is False:
-        wait = float(holder.get("ends_in_s") or 0)
+        remaining_s = float(holder.get("ends_in_s") or 0)
         text += (
-            f"; its runner has disconnected, and its faults heal within {wait:.0f} s: try again then, or "
+            f"; its runner has disconnected, and its faults heal within {remaining_s:.0f} s: try again then, or "
             "heal the host"
         )
     return text
 
 
-def _refuse(guest: Connection, number: int, text: str, kind: str) -> None:
-    guest.send(encode({"id": number, "error": text, "kind": kind}))
-    guest.drain()
-    guest.close()
+def _refuse(connection: Connection, request_id: int, text: str, kind: str) -> None:
+    """Reply with an error, and close the connection."""
+    connection.send(encode({"id": request_id, "error": text, "kind": kind}))
+    connection.drain()
+    connection.close()
 
 
 def _with_id_first(line: bytes) -> bytes:
     """Re-encode a request with ``id`` as its first key. Invalid input is returned unchanged."""
     try:
         request = json.loads(line)
-        return encode({"id": int(request["id"]), **{k: v for k, v in request.items() if k != "id"}}).rstrip()
+        return encode(
+            {"id": int(request["id"]), **{key: value for key, value in request.items() if key != "id"}}
+        ).rstrip()
     except (ValueError, KeyError, TypeError):
         return line
 

@@ -19,9 +19,9 @@ from faults.agent.clock.architecture import (
 )
 
 # In a signal frame: …, x30, sp, pc, pstate, 8 unused bytes, then the record of the floating-point registers.
-_VECTORS = struct.pack("<II", 0x46508001, 528)
+_FPSIMD_HEADER = struct.pack("<II", 0x46508001, 528)
 # Masks out the pointer authentication code in the upper bits of a signed return address.
-_ADDRESS = (1 << 36) - 1
+_ADDRESS_MASK = (1 << 36) - 1
 
 
 class UserRegisters(Registers):
@@ -50,32 +50,35 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
     A landing pad at the entry is kept, because BTI may allow indirect calls to land only there. One branch
     replaces one instruction, so no thread can be in the middle of the patched bytes.
     """
-    site, first, landing_pad = choose_patch_site(image, layout.entry, layout.size)
+    site, undo_landing_pad, landing_pad = choose_patch_site(image, layout.entry, layout.size)
     patch = build_patch(image, site, branch(site, layout.stub))
     try:
         code = move(image, site, layout.trampoline, landing_pad)
     except RelocationError:
         code = syscall_stub(layout.call)
-    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\0"), first)
+    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\0"), undo_landing_pad)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
-    frames, at = [], stack.find(_VECTORS)
-    while at >= 0:
-        if at >= 40:
-            link, sp, pc = struct.unpack_from("<QQQ", stack, at - 40)
+    """Return the thread positions saved in the signal frames on a stack."""
+    frames, header_offset = [], stack.find(_FPSIMD_HEADER)
+    while header_offset >= 0:
+        # x30, sp and pc start 40 bytes before the floating-point record.
+        if header_offset >= 40:
+            link, sp, pc = struct.unpack_from("<QQQ", stack, header_offset - 40)
             frames.append(ThreadPosition(pc, sp, link))
-        at = stack.find(_VECTORS, at + 1)
+        header_offset = stack.find(_FPSIMD_HEADER, header_offset + 1)
     return frames
 
 
-def _may_return_to_blob(position: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
+def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: tuple[int, int]) -> bool:
     """Return whether the link register or the stack may hold a return address into the injected code."""
     if position.link is None:
         return True
-    words = (word for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))
-    size = extent[1] - extent[0]
-    return any((word - extent[0]) & _ADDRESS < size for word in (position.link, *words))
+    stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))
+    blob_size = blob_range[1] - blob_range[0]
+    # The masked difference is below the size only for an address within the blob.
+    return any((word - blob_range[0]) & _ADDRESS_MASK < blob_size for word in (position.link, *stack_words))
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:

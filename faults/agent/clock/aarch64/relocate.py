@@ -21,29 +21,31 @@ _BTI_C, _BTI_JC = 0xD503245F, 0xD50324DF
 _PADS = {_PACIASP: _AUTIASP, _PACIBSP: _AUTIBSP, _BTI_C: None, _BTI_JC: None}
 
 
-def _word(image: bytes, at: int) -> int:
+def _word(image: bytes, offset: int) -> int:
+    """Read the 32-bit instruction at an offset of the vDSO image."""
     try:
-        word: int = struct.unpack_from("<I", image, at)[0]
+        word: int = struct.unpack_from("<I", image, offset)[0]
     except struct.error:
         raise RelocationError("the function extends past the end of the vDSO image") from None
     return word
 
 
 def _signed(value: int, bits: int) -> int:
+    """Interpret the unsigned ``value`` as a two's complement number of ``bits`` bits."""
     return value - (1 << bits) if value >> (bits - 1) & 1 else value
 
 
-def _field(word: int, low: int, bits: int) -> int:
+def _field(word: int, lowest_bit: int, width: int) -> int:
     """Extract a signed bit field from an instruction."""
-    return _signed(word >> low & ((1 << bits) - 1), bits)
+    return _signed(word >> lowest_bit & ((1 << width) - 1), width)
 
 
-def _with_field(word: int, low: int, bits: int, value: int) -> int:
+def _with_field(word: int, lowest_bit: int, width: int, value: int) -> int:
     """Return the instruction with a bit field set to ``value``. Raises RelocationError on overflow."""
-    if not -(1 << (bits - 1)) <= value < 1 << (bits - 1):
+    if not -(1 << (width - 1)) <= value < 1 << (width - 1):
         raise RelocationError("the target of the relocated instruction is out of range")
-    mask = (1 << bits) - 1
-    return word & ~(mask << low) | (value & mask) << low
+    mask = (1 << width) - 1
+    return word & ~(mask << lowest_bit) | (value & mask) << lowest_bit
 
 
 def _offset_field(word: int) -> tuple[int, int] | None:
@@ -78,20 +80,20 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
     trampoline must repeat it. The last two may be empty. Raises Refusal if the function branches back to the
     patched instruction, which would re-enter the stub.
     """
-    word = _word(image, entry)
-    undo = _PADS.get(word)
-    at = entry + 4 if word in _PADS else entry
+    first_instruction = _word(image, entry)
+    undo_instruction = _PADS.get(first_instruction)
+    patch_offset = entry + 4 if first_instruction in _PADS else entry
     for source in range(entry, min(entry + size, len(image) - 3), 4):
-        other = _word(image, source)
-        field = _offset_field(other)
-        if field and source + 4 * _field(other, *field) == at:
+        instruction = _word(image, source)
+        offset_field = _offset_field(instruction)
+        if offset_field and source + 4 * _field(instruction, *offset_field) == patch_offset:
             raise Refusal(
                 f"the vDSO function at {entry:#x} cannot be patched: it branches back to its first "
                 "instruction"
             )
-    if undo is None:
-        return at, b"", b""
-    return at, struct.pack("<I", undo), struct.pack("<I", word)
+    if undo_instruction is None:
+        return patch_offset, b"", b""
+    return patch_offset, struct.pack("<I", undo_instruction), struct.pack("<I", first_instruction)
 
 
 def relocate_instruction(word: int, source: int, place: int) -> int:
@@ -99,31 +101,34 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
 
     Both are offsets in a page-aligned image. Raises RelocationError.
     """
-    where = _offset_field(word)
-    if where:
-        if word >> 26 == 0x25:
+    offset_field = _offset_field(word)
+    if offset_field:
+        if word >> 26 == 0x25:  # bl
             raise RelocationError(
                 "cannot relocate a bl instruction: it could return to the trampoline at any time"
             )
-        goal = source + 4 * _field(word, *where)
-        return _with_field(word, *where, (goal - place) >> 2)
+        target = source + 4 * _field(word, *offset_field)
+        return _with_field(word, *offset_field, (target - place) >> 2)
     if word & 0x1F000000 == 0x10000000:  # adr, adrp
-        far = word >> 31
-        distance = _field(word, 5, 19) << 2 | word >> 29 & 3
-        if far:
-            distance += (source >> 12) - (place >> 12)
+        is_adrp = word >> 31
+        # The displacement is split: bits 5-23 hold its upper part, bits 29-30 its lowest two bits.
+        displacement = _field(word, 5, 19) << 2 | word >> 29 & 3
+        if is_adrp:  # adrp counts 4 KiB pages, adr counts bytes
+            displacement += (source >> 12) - (place >> 12)
         else:
-            distance += source - place
-        return _with_field(word & ~(3 << 29) | (distance & 3) << 29, 5, 19, distance >> 2)
-    kind = word >> 25 & 15
-    if kind in (4, 6, 12, 14):  # loads and stores
+            displacement += source - place
+        return _with_field(word & ~(3 << 29) | (displacement & 3) << 29, 5, 19, displacement >> 2)
+    encoding_class = word >> 25 & 15
+    if encoding_class in (4, 6, 12, 14):  # loads and stores
         return word
-    if kind in (8, 9) and word & 0xFF800000 != 0xF3800000:  # data processing (immediate), except autiasppc
+    if (
+        encoding_class in (8, 9) and word & 0xFF800000 != 0xF3800000
+    ):  # data processing (immediate), except autiasppc
         return word
     # Data processing (register), except pointer authentication that depends on the PC.
-    if kind in (5, 13) and word & 0xFFFF8000 != 0xDAC18000:
+    if encoding_class in (5, 13) and word & 0xFFFF8000 != 0xDAC18000:
         return word
-    if kind in (7, 15):  # SIMD and floating point
+    if encoding_class in (7, 15):  # SIMD and floating point
         return word
     if word & 0xFFFFF01F == 0xD503201F or word & 0xFFFFF000 == 0xD5033000:  # hints, barriers
         return word
@@ -137,6 +142,6 @@ def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:
 
     Raises RelocationError.
     """
-    here = place + len(pad)
-    code = pad + struct.pack("<I", relocate_instruction(_word(image, at), at, here))
-    return code + branch(here + 4, at + 4)
+    relocated_offset = place + len(pad)
+    code = pad + struct.pack("<I", relocate_instruction(_word(image, at), at, relocated_offset))
+    return code + branch(relocated_offset + 4, at + 4)

@@ -20,13 +20,15 @@ from faults.agent.clock.x86_64.blob import CODE, SYMBOLS
 from faults.agent.clock.x86_64.relocate import JUMP, TRAMPOLINE, jump, move
 
 # In a signal frame: rsp, rip, eflags, then code segment 0x33, fs, gs, and stack segment 0x2b, 16 bits each.
-_SEGMENTS = struct.pack("<HHHH", 0x33, 0, 0, 0x2B)
+_SEGMENT_REGISTERS = struct.pack("<HHHH", 0x33, 0, 0, 0x2B)
 _EINTR, _NO_CALL = (1 << 64) - errno.EINTR, (1 << 64) - 1
 # System calls that a ptrace stop fails with EINTR and that are safe to repeat (the kernel restarts others
 # itself): read, write, readv, writev, accept, accept4, sendto, recvfrom, sendmsg, recvmsg, recvmmsg, semop,
 # semtimedop, rt_sigtimedwait, io_getevents, io_pgetevents, io_uring_enter, epoll_wait, epoll_pwait,
 # epoll_pwait2.
-_AGAIN = frozenset((0, 1, 19, 20, 43, 288, 44, 45, 46, 47, 299, 65, 220, 128, 208, 333, 426, 232, 281, 441))
+_RESTARTABLE_SYSCALLS = frozenset(
+    (0, 1, 19, 20, 43, 288, 44, 45, 46, 47, 299, 65, 220, 128, 208, 333, 426, 232, 281, 441)
+)
 _REGISTERS = (
     "r15 r14 r13 r12 rbp rbx r11 r10 r9 r8 rax rcx rdx rsi rdi orig_rax rip cs eflags rsp ss "
     "fs_base gs_base ds es fs gs"
@@ -49,37 +51,48 @@ class UserRegisters(Registers):
 
 
 def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
+    """Build the patch and trampoline that redirect a vDSO function to its stub.
+
+    If the function's prologue cannot be relocated, the trampoline makes the system call instead.
+    """
     patch = build_patch(image, layout.entry, jump(layout.entry, layout.stub))
     try:
-        moved = move(image, layout.entry, layout.trampoline)
+        prologue = move(image, layout.entry, layout.trampoline)
     except RelocationError:  # mov eax, number; syscall; ret
         code = b"\xb8" + struct.pack("<I", layout.call) + b"\x0f\x05\xc3"
-        inside: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
+        relocated_offsets: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:
-        code, inside = moved.code, dict(moved.inside)
-    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=inside)
+        code, relocated_offsets = prologue.code, dict(prologue.inside)
+    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=relocated_offsets)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
-    frames, at = [], stack.find(_SEGMENTS)
-    while at >= 0:
-        if at >= 24:
-            rsp, rip = struct.unpack_from("<QQ", stack, at - 24)
+    """Return the thread positions saved in the signal frames on a stack."""
+    frames, marker_offset = [], stack.find(_SEGMENT_REGISTERS)
+    while marker_offset >= 0:
+        # rsp and rip start 24 bytes before the segment registers.
+        if marker_offset >= 24:
+            rsp, rip = struct.unpack_from("<QQ", stack, marker_offset - 24)
             frames.append(ThreadPosition(rip, rsp))
-        at = stack.find(_SEGMENTS, at + 1)
+        marker_offset = stack.find(_SEGMENT_REGISTERS, marker_offset + 1)
     return frames
 
 
-def _may_return_to_blob(position: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
-    return any(extent[0] <= word < extent[1] for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))
+def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: tuple[int, int]) -> bool:
+    """Return whether any 8-byte word on the stack may be a return address into the injected code."""
+    return any(
+        blob_range[0] <= word < blob_range[1]
+        for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7])
+    )
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:
-    now = registers
-    if now.rax != _EINTR or now.orig_rax not in _AGAIN:
+    """Set the registers to repeat a system call that failed with EINTR; return whether they were set."""
+    # rax holds the call's result, and orig_rax its number.
+    if registers.rax != _EINTR or registers.orig_rax not in _RESTARTABLE_SYSCALLS:
         return False
-    now.rax, now.orig_rax = now.orig_rax, _NO_CALL
-    now.rip -= 2  # length of the syscall instruction
+    registers.rax, registers.orig_rax = registers.orig_rax, _NO_CALL
+    registers.rip -= 2  # length of the syscall instruction
     return True
 
 

@@ -57,63 +57,74 @@ def decode(code: bytes, at: int) -> Instruction:
 
 
 def _decode(code: bytes, start: int) -> Instruction:
-    at, narrow, rex = start, False, 0
-    while code[at] in (0x66, 0xF2, 0xF3):
-        narrow |= code[at] == 0x66
-        at += 1
-    if 0x40 <= code[at] <= 0x4F:
-        rex = code[at]
-        at += 1
-    op = code[at]
-    at += 1
-    if 0x50 <= op <= 0x5F or op == 0x90:  # push, pop, nop
-        return Instruction(at - start)
-    if 0x70 <= op <= 0x7F:
-        return Instruction(at + 1 - start, "branch", distance=_signed(code, at, 1), condition=op & 15)
-    if op == 0xEB:
-        return Instruction(at + 1 - start, "jump", distance=_signed(code, at, 1))
-    if op == 0xE9:
-        return Instruction(at + 4 - start, "jump", distance=_signed(code, at, 4))
-    if 0xB8 <= op <= 0xBF:  # mov register, immediate
-        return Instruction(at + (8 if rex & 8 else 2 if narrow else 4) - start)
-    immediate = 0
-    if op == 0x0F:
-        op = code[at]
-        at += 1
-        if 0x80 <= op <= 0x8F:
-            return Instruction(at + 4 - start, "branch", distance=_signed(code, at, 4), condition=op & 15)
-        if op not in _PLAIN_0F:
-            raise RelocationError(f"unsupported opcode 0f {op:02x}")
-    elif op in _IMM8:
-        immediate = 1
-    elif op in _IMM32:
-        immediate = 2 if narrow else 4
-    elif op in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
-        wide = 1 if op == 0xF6 else 2 if narrow else 4
-        immediate = wide if code[at] >> 3 & 7 < 2 else 0
-    elif not (op in _PLAIN or (op < 0x40 and op & 7 < 4)):  # the arithmetic on registers and memory
-        raise RelocationError(f"unsupported opcode {op:02x}")
-    length, relative = _operands(code, at)
-    if relative:
-        return Instruction(at + length + immediate - start, "memory", field=at + 1 - start)
-    return Instruction(at + length + immediate - start)
+    """Decode one instruction in encoding order: prefixes, opcode, operands and immediate."""
+    cursor, is_16_bit, rex_prefix = start, False, 0
+    while code[cursor] in (0x66, 0xF2, 0xF3):  # operand-size and repeat prefixes
+        is_16_bit |= code[cursor] == 0x66
+        cursor += 1
+    if 0x40 <= code[cursor] <= 0x4F:
+        rex_prefix = code[cursor]
+        cursor += 1
+    opcode = code[cursor]
+    cursor += 1
+    if 0x50 <= opcode <= 0x5F or opcode == 0x90:  # push, pop, nop
+        return Instruction(cursor - start)
+    if 0x70 <= opcode <= 0x7F:  # conditional jump, 8-bit displacement
+        return Instruction(
+            cursor + 1 - start, "branch", distance=_signed(code, cursor, 1), condition=opcode & 15
+        )
+    if opcode == 0xEB:  # jmp rel8
+        return Instruction(cursor + 1 - start, "jump", distance=_signed(code, cursor, 1))
+    if opcode == 0xE9:  # jmp rel32
+        return Instruction(cursor + 4 - start, "jump", distance=_signed(code, cursor, 4))
+    if 0xB8 <= opcode <= 0xBF:  # mov register, immediate
+        return Instruction(cursor + (8 if rex_prefix & 8 else 2 if is_16_bit else 4) - start)
+    immediate_size = 0
+    if opcode == 0x0F:  # two-byte opcode
+        opcode = code[cursor]
+        cursor += 1
+        if 0x80 <= opcode <= 0x8F:  # conditional jump, 32-bit displacement
+            return Instruction(
+                cursor + 4 - start, "branch", distance=_signed(code, cursor, 4), condition=opcode & 15
+            )
+        if opcode not in _PLAIN_0F:
+            raise RelocationError(f"unsupported opcode 0f {opcode:02x}")
+    elif opcode in _IMM8:
+        immediate_size = 1
+    elif opcode in _IMM32:
+        immediate_size = 2 if is_16_bit else 4
+    elif opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
+        operand_size = 1 if opcode == 0xF6 else 2 if is_16_bit else 4
+        immediate_size = operand_size if code[cursor] >> 3 & 7 < 2 else 0
+    elif not (
+        opcode in _PLAIN or (opcode < 0x40 and opcode & 7 < 4)
+    ):  # the arithmetic on registers and memory
+        raise RelocationError(f"unsupported opcode {opcode:02x}")
+    operands_size, is_rip_relative = _operands(code, cursor)
+    if is_rip_relative:
+        return Instruction(
+            cursor + operands_size + immediate_size - start, "memory", field=cursor + 1 - start
+        )
+    return Instruction(cursor + operands_size + immediate_size - start)
 
 
-def _operands(code: bytes, at: int) -> tuple[int, bool]:
+def _operands(code: bytes, modrm_offset: int) -> tuple[int, bool]:
     """Return the length of ModRM, SIB and displacement, and whether the operand is RIP-relative."""
-    mode, low = code[at] >> 6, code[at] & 7
-    if mode == 3:
+    mode, rm_field = code[modrm_offset] >> 6, code[modrm_offset] & 7
+    if mode == 3:  # a register operand
         return 1, False
-    if low == 4:
-        wide = mode == 0 and code[at + 1] & 7 == 5
-        return 2 + (4 if wide else (0, 1, 4)[mode]), False
-    if mode == 0 and low == 5:
+    # Modes 0, 1 and 2 have a displacement of 0, 1 and 4 bytes.
+    if rm_field == 4:  # a SIB byte follows
+        has_no_base = mode == 0 and code[modrm_offset + 1] & 7 == 5
+        return 2 + (4 if has_no_base else (0, 1, 4)[mode]), False
+    if mode == 0 and rm_field == 5:  # RIP plus a 32-bit displacement
         return 5, True
     return 1 + (0, 1, 4)[mode], False
 
 
-def _signed(code: bytes, at: int, size: int) -> int:
-    value: int = struct.unpack_from("<b" if size == 1 else "<i", code, at)[0]
+def _signed(code: bytes, offset: int, size: int) -> int:
+    """Read a signed little-endian integer of 1 or 4 bytes."""
+    value: int = struct.unpack_from("<b" if size == 1 else "<i", code, offset)[0]
     return value
 
 
@@ -127,27 +138,34 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
 
     Offsets are relative to the image. Raises RelocationError.
     """
-    at, code, starts, targets = entry, b"", {}, []
-    while at < entry + JUMP:
-        one = decode(image, at)
-        starts[at] = here = place + len(code)
-        raw = image[at : at + one.length]
-        goal = at + one.length + one.distance
-        if one.kind == "memory":
-            distance = _signed(raw, one.field, 4) + at - here
-            raw = raw[: one.field] + struct.pack("<i", distance) + raw[one.field + 4 :]
-        elif one.kind == "branch":
-            raw = bytes((0x0F, 0x80 | one.condition)) + struct.pack("<i", goal - here - 6)
-        elif one.kind == "jump":
-            if at + one.length < entry + JUMP:
+    old_offset, code, new_offsets, branch_targets = entry, b"", {}, []
+    while old_offset < entry + JUMP:
+        instruction = decode(image, old_offset)
+        new_offsets[old_offset] = new_offset = place + len(code)
+        encoded = image[old_offset : old_offset + instruction.length]
+        target = old_offset + instruction.length + instruction.distance
+        if instruction.kind == "memory":
+            displacement = _signed(encoded, instruction.field, 4) + old_offset - new_offset
+            encoded = (
+                encoded[: instruction.field]
+                + struct.pack("<i", displacement)
+                + encoded[instruction.field + 4 :]
+            )
+        elif instruction.kind == "branch":
+            # Always use the 6-byte form, whose displacement has 32 bits.
+            encoded = bytes((0x0F, 0x80 | instruction.condition)) + struct.pack("<i", target - new_offset - 6)
+        elif instruction.kind == "jump":
+            if old_offset + instruction.length < entry + JUMP:
                 raise RelocationError("cannot relocate the code after a jump: it may be a branch target")
-            raw = jump(here, goal)
-        if one.kind in ("branch", "jump"):
-            targets.append(goal)
-        code, at = code + raw, at + one.length
-    if any(entry < goal < at for goal in targets):
+            encoded = jump(new_offset, target)
+        if instruction.kind in ("branch", "jump"):
+            branch_targets.append(target)
+        code, old_offset = code + encoded, old_offset + instruction.length
+    if any(entry < target < old_offset for target in branch_targets):
         raise RelocationError("the function branches into its own first bytes")
-    code += jump(place + len(code), at)
+    code += jump(place + len(code), old_offset)
     if len(code) > TRAMPOLINE:
         raise RelocationError("the function's first instructions are too long to relocate")
-    return RelocatedPrologue(code, {old: new for old, new in starts.items() if entry < old < entry + JUMP})
+    return RelocatedPrologue(
+        code, {old: new for old, new in new_offsets.items() if entry < old < entry + JUMP}
+    )

@@ -45,10 +45,10 @@ class HasPorts(Protocol):
 
 def read(state: Mapping[str, Any]) -> DesiredPartitions:
     """Parse ``cuts`` and ``port_cuts`` of the desired state. Raises ValueError."""
-    cuts, by_port = (state.get(part) or {} for part in PARTS)
-    port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in by_port.get("cut") or ()]
+    cuts, port_cuts = (state.get(part) or {} for part in PARTS)
+    port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in port_cuts.get("cut") or ()]
     desired = DesiredPartitions(
-        cuts.get("blocks") or (), cuts.get("cut") or (), by_port.get("blocks") or (), port_cut
+        cuts.get("blocks") or (), cuts.get("cut") or (), port_cuts.get("blocks") or (), port_cut
     )
     for blocks, cut in ((desired.blocks, desired.cut), (desired.port_blocks, port_cut)):
         if any(not 0 <= i < len(blocks) for pair in cut for i in pair[:2]):
@@ -58,8 +58,8 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:
     """Raise ValueError for a port name that no node on either side of its cut declares."""
-    for i, j, cut_ports in wanted.port_cut:
-        names = [*wanted.port_blocks[i], *wanted.port_blocks[j]]
+    for from_block, to_block, cut_ports in wanted.port_cut:
+        names = [*wanted.port_blocks[from_block], *wanted.port_blocks[to_block]]
         for port in cut_ports:
             if isinstance(port, str) and not any(port in places[name].ports for name in names):
                 raise ValueError(f"none of {', '.join(names[:5])} has a port {port!r}")

@@ -31,9 +31,9 @@ class ReceiverTable(LeasedTable):
             TABLE, owner_comment(run), place, place.name, rules="for partitions", kept="the partitions"
         )
         self._run = run
-        self._spare = spare if place.shared else None
+        self._control_connection = spare if place.shared else None
         self._undo = undo
-        self._number = 0
+        self._undo_record = 0
         self.held: Sets = {}
 
     def install(self, left_s: float) -> None:
@@ -46,17 +46,18 @@ class ReceiverTable(LeasedTable):
                 f"{self.where} already has an nftables table {TABLE!r} ({owner}); stop that run, or remove "
                 "the table"
             )
-        if not self._number:
-            self._number = self._undo.record_undo("table", inode=self.inode, run=self._run)
-        self.make(ruleset(self._spare), left_s)
+        if not self._undo_record:
+            self._undo_record = self._undo.record_undo("table", inode=self.inode, run=self._run)
+        self.make(ruleset(self._control_connection), left_s)
         self.held = {}
 
     def fill(self, made: bytes, sets: Sets) -> None:
-        """Commit a prepared transaction. The table must exist."""
+        """Commit ``made``, the prepared transaction that sets the contents to ``sets``. The table must exist."""
         self.replace(made)
         self.held = sets
 
     def _changed(self) -> str | None:
+        """Return a message if the sets in the kernel differ from the committed ones, otherwise None."""
         for name in SETS:
             if self.nft.contents(TABLE, name, family=FAMILY).keys() != self.held.get(name, frozenset()):
                 return f"the nftables set of partitions was changed by another program in {self.where}"
@@ -65,7 +66,7 @@ class ReceiverTable(LeasedTable):
     def remove(self) -> None:
         """Delete the table if it exists and belongs to this run, and release the namespace."""
         super().remove()
-        self._undo.done(self._number)
+        self._undo.done(self._undo_record)
 
 
 class PreparedSets:
@@ -77,7 +78,7 @@ class PreparedSets:
         self.wanted = wanted
         self.view = view
         self.sets = sets
-        self.batches = {inode: batch(one) for inode, one in sets.items()}
+        self.batches = {inode: batch(namespace_sets) for inode, namespace_sets in sets.items()}
 
 
 class ReceiverPartitions:
@@ -89,26 +90,26 @@ class ReceiverPartitions:
     def __init__(self, run: str, undo: UndoLog, spare: tuple[str, int] | None = None) -> None:
         self._run = run
         self._undo = undo
-        self._spare = spare
-        self._ends: dict[int, ReceiverTable] = {}
+        self._control_connection = spare
+        self._tables: dict[int, ReceiverTable] = {}
         self._locations: Mapping[str, NodeLocation] = {}
         self._installed = PreparedSets(DesiredPartitions(), 0, {})
-        self._view = 0
-        self._alive_until = 0.0
+        self._locations_version = 0
+        self._lease_expiry = 0.0
 
     @staticmethod
     def works() -> bool:
         """Return whether the kernel supports nftables."""
         try:
-            table = nft.Nft()
+            client = nft.Nft()
         except OSError:
             return False
         try:
-            return table.generation() >= 0
+            return client.generation() >= 0
         except OSError:
             return False
         finally:
-            table.close()
+            client.close()
 
     @property
     def cutting(self) -> bool:
@@ -124,17 +125,18 @@ class ReceiverPartitions:
         node that is not in ``places``, or OSError.
         """
         self._locations = places
-        prepared = PreparedSets(wanted, self._view, wanted_sets(wanted, places))
+        prepared = PreparedSets(wanted, self._locations_version, wanted_sets(wanted, places))
         for name in sorted(set(wanted.names())):
             location = places[name]
-            if location.inode in prepared.sets and location.inode not in self._ends:
-                self._open(location, now)
+            if location.inode in prepared.sets and location.inode not in self._tables:
+                self._install_table(location, now)
         return prepared
 
-    def _open(self, location: NodeLocation, now: float) -> None:
-        end = ReceiverTable(self._run, self._undo, location, self._spare)
-        end.install(self._alive_until - now)
-        self._ends[location.inode] = end
+    def _install_table(self, location: NodeLocation, now: float) -> None:
+        """Create the partition table in a node's namespace, with the remaining lease."""
+        table = ReceiverTable(self._run, self._undo, location, self._control_connection)
+        table.install(self._lease_expiry - now)
+        self._tables[location.inode] = table
 
     def commit(self, prepared: PreparedSets, now: float) -> None:
         """Apply prepared sets, one namespace at a time, skipping namespaces that are unchanged.
@@ -142,36 +144,39 @@ class ReceiverPartitions:
         Because this is a new request, modified or missing tables are reinstalled first. If some namespaces
         fail, the rest are still updated and OSError lists the failures.
         """
-        if prepared.view != self._view:  # a node has moved since the sets were prepared
+        if prepared.view != self._locations_version:  # a node has moved since the sets were prepared
             prepared = self.prepare(prepared.wanted, self._locations, now)
         self._installed = prepared
         problems = []
-        for inode, end in self._ends.items():
+        for inode, table in self._tables.items():
             sets = prepared.sets.get(inode, {})
-            if sets == end.held and not end.damaged:
+            if sets == table.held and not table.damaged:
                 continue
             try:
-                self._replace(end, prepared.batches.get(inode) or batch({}), sets, now)
+                self._replace(table, prepared.batches.get(inode) or batch({}), sets, now)
             except (OSError, ForeignTableError) as problem:
-                problems.append(f"{end.where}: {problem}")
-        for inode in prepared.sets.keys() - self._ends.keys():
-            where = ", ".join(n for n, p in self._locations.items() if p.inode == inode)
-            problems.append(f"the network namespace of {where or 'a node'} is gone")
+                problems.append(f"{table.where}: {problem}")
+        for inode in prepared.sets.keys() - self._tables.keys():
+            node_names = ", ".join(
+                name for name, location in self._locations.items() if location.inode == inode
+            )
+            problems.append(f"the network namespace of {node_names or 'a node'} is gone")
         if problems:
             raise OSError("; ".join(problems))
 
-    def _replace(self, end: ReceiverTable, messages: bytes, sets: Sets, now: float) -> None:
-        if not end.damaged:
+    def _replace(self, table: ReceiverTable, transaction: bytes, sets: Sets, now: float) -> None:
+        """Replace a table's sets. A damaged or missing table is reinstalled, unless the sets are empty."""
+        if not table.damaged:
             try:
-                end.fill(messages, sets)
+                table.fill(transaction, sets)
                 return
             except FileNotFoundError:
                 pass
         if sets:
-            end.install(self._alive_until - now)
-            end.fill(messages, sets)
+            table.install(self._lease_expiry - now)
+            table.fill(transaction, sets)
         else:
-            end.held, end.damaged = {}, None
+            table.held, table.damaged = {}, None
 
     def follow(self, places: Mapping[str, NodeLocation], now: float) -> None:
         """Reapply the active partitions after nodes changed namespace or address.
@@ -179,11 +184,11 @@ class ReceiverPartitions:
         The table is removed from namespaces that no longer contain a node. Scheduled changes are recomputed
         when they are committed. Raises as ``prepare``.
         """
-        self._view += 1
+        self._locations_version += 1
         self._locations = places
-        inodes = {p.inode for p in self._locations.values()}
-        for inode in [i for i in self._ends if i not in inodes]:
-            self._ends.pop(inode).remove()
+        occupied_inodes = {location.inode for location in self._locations.values()}
+        for inode in [table_inode for table_inode in self._tables if table_inode not in occupied_inodes]:
+            self._tables.pop(inode).remove()
         if self.cutting:
             self.commit(self.prepare(self._installed.wanted, self._locations, now), now)
 
@@ -193,14 +198,14 @@ class ReceiverPartitions:
         Returns the time at which the previous lease expired, or None if it had not. A missing table is left
         for ``check`` to report. Raises OSError.
         """
-        lapsed = self._alive_until if self._alive_until and self._alive_until < now else None
-        self._alive_until = now + seconds
-        for end in self._ends.values():
+        expired_at = self._lease_expiry if self._lease_expiry and self._lease_expiry < now else None
+        self._lease_expiry = now + seconds
+        for table in self._tables.values():
             try:
-                end.renew(seconds)
+                table.renew(seconds)
             except FileNotFoundError:
                 continue
-        return lapsed
+        return expired_at
 
     def check(self) -> str | None:
         """Describe how the tables differ from what was installed, or return None.
@@ -208,16 +213,18 @@ class ReceiverPartitions:
         Cheap unless another process has changed the ruleset.
         """
         problems = [
-            end.check(bool(self._alive_until)) for i, end in self._ends.items() if i in self._installed.sets
+            table.check(bool(self._lease_expiry))
+            for inode, table in self._tables.items()
+            if inode in self._installed.sets
         ]
         return "; ".join(text for text in problems if text) or None
 
     def rest(self) -> None:
         """Remove the tables once no partition is active or scheduled. Raises OSError."""
         problems = []
-        for inode in list(self._ends):
+        for inode in list(self._tables):
             try:
-                self._ends.pop(inode).remove()
+                self._tables.pop(inode).remove()
             except OSError as problem:
                 problems.append(str(problem))
         if problems:
@@ -236,7 +243,8 @@ def ssh_connection() -> tuple[str, int] | None:
 
     The client port is omitted because it changes on every reconnect.
     """
-    words = os.environ.get("SSH_CONNECTION", "").split()
-    if len(words) != 4 or not (words[1].isdecimal() and words[3].isdecimal()):
+    # The fields are client address, client port, server address and server port.
+    fields = os.environ.get("SSH_CONNECTION", "").split()
+    if len(fields) != 4 or not (fields[1].isdecimal() and fields[3].isdecimal()):
         return None
-    return words[0], int(words[3])
+    return fields[0], int(fields[3])

@@ -65,69 +65,84 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
 
     ``spare`` is a (client address, server port) pair that is never blocked.
     """
-    first = nft.REG32_00
-    messages = [alive_set(TABLE)]
-    for version, kind, size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
-        triple = (kind << 12 | kind << 6 | nft.TYPE_PORT, 2 * size + 4)
-        keys = {"any": (kind, size), "to": triple, "from": triple}
-        messages += [
-            nft.new_set(TABLE, n + version, SETS[n + version], keys[n], family=FAMILY) for n in _KINDS
+    register = nft.REG32_00
+    commands = [alive_set(TABLE)]
+    for version, address_type, address_size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
+        # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
+        address_pair_and_port = (address_type << 12 | address_type << 6 | nft.TYPE_PORT, 2 * address_size + 4)
+        key_types = {
+            "any": (address_type, address_size),
+            "to": address_pair_and_port,
+            "from": address_pair_and_port,
+        }
+        commands += [
+            nft.new_set(
+                TABLE, set_kind + version, SETS[set_kind + version], key_types[set_kind], family=FAMILY
+            )
+            for set_kind in _KINDS
         ]
-    messages.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
+    commands.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
     accept, drop = nft.verdict(nft.ACCEPT), nft.verdict(nft.DROP)
     rules = [unless_alive()]
     if spare:
         rules.append([*_match_client(*spare), accept])
     rules += [[*_match_set(kind, version), drop] for version in "46" for kind in ("to", "from")]
-    rules.append([nft.load_meta(nft.META_IIF, first), nft.same(first, _LOOPBACK), accept])
-    rules.append([*_neighbours(), accept])
+    rules.append([nft.load_meta(nft.META_IIF, register), nft.same(register, _LOOPBACK), accept])
+    rules.append([*_match_neighbor_discovery(), accept])
     rules += [[*_match_set("any", version), drop] for version in "46"]
-    return [*messages, *(nft.rule(TABLE, _CHAIN, *one, family=FAMILY) for one in rules)]
+    return [*commands, *(nft.rule(TABLE, _CHAIN, *expressions, family=FAMILY) for expressions in rules)]
 
 
-def _neighbours() -> list[bytes]:
+def _match_neighbor_discovery() -> list[bytes]:
     """Build expressions that match IPv6 neighbor and router discovery."""
-    first = nft.REG32_00
+    register = nft.REG32_00
     return [
-        nft.load_protocol(first),
-        nft.same(first, bytes([nft.NFPROTO_IPV6])),
-        nft.load_meta(nft.META_L4PROTO, first),
-        nft.same(first, bytes([socket.IPPROTO_ICMPV6])),
-        nft.load_transport(0, 1, first),
-        nft.between(first, bytes([_ROUTER_SOLICITATION]), bytes([_REDIRECT])),
+        nft.load_protocol(register),
+        nft.same(register, bytes([nft.NFPROTO_IPV6])),
+        nft.load_meta(nft.META_L4PROTO, register),
+        nft.same(register, bytes([socket.IPPROTO_ICMPV6])),
+        nft.load_transport(0, 1, register),
+        nft.between(register, bytes([_ROUTER_SOLICITATION]), bytes([_REDIRECT])),
     ]
 
 
 def _match_client(client: str, port: int) -> list[bytes]:
     """Build expressions that match packets from ``client`` to the local ``port``."""
-    first = nft.REG32_00
-    protocol, at, size = (nft.NFPROTO_IPV6, 8, 16) if ":" in client else (nft.NFPROTO_IPV4, 12, 4)
+    register = nft.REG32_00
+    protocol, source_offset, address_size = (
+        (nft.NFPROTO_IPV6, 8, 16) if ":" in client else (nft.NFPROTO_IPV4, 12, 4)
+    )
     return [
-        nft.load_protocol(first),
-        nft.same(first, bytes([protocol])),
-        nft.load_network(at, size, first),
-        nft.same(first, pack_address(client)),
-        nft.load_transport(2, 2, first),
-        nft.same(first, struct.pack(">H", port)),
+        nft.load_protocol(register),
+        nft.same(register, bytes([protocol])),
+        nft.load_network(source_offset, address_size, register),
+        nft.same(register, pack_address(client)),
+        nft.load_transport(2, 2, register),  # destination port
+        nft.same(register, struct.pack(">H", port)),
     ]
 
 
 def _match_set(kind: str, version: str) -> list[bytes]:
     """Build expressions that match packets of this IP version against the set ``kind``."""
-    first = nft.REG32_00
-    protocol, source, size = (nft.NFPROTO_IPV4, 12, 4) if version == "4" else (nft.NFPROTO_IPV6, 8, 16)
+    register = nft.REG32_00
+    protocol, source_offset, address_size = (
+        (nft.NFPROTO_IPV4, 12, 4) if version == "4" else (nft.NFPROTO_IPV6, 8, 16)
+    )
     icmp = socket.IPPROTO_ICMP if version == "4" else socket.IPPROTO_ICMPV6
     # Use the same expression order as nft(8), so that a saved and restored table compares equal.
     expressions = [
-        *(nft.unless_icmp(first, icmp) if kind != "any" else ()),
-        nft.load_protocol(first),
-        nft.same(first, bytes([protocol])),
-        nft.load_network(source, size, first),
+        *(nft.unless_icmp(register, icmp) if kind != "any" else ()),
+        nft.load_protocol(register),
+        nft.same(register, bytes([protocol])),
+        nft.load_network(source_offset, address_size, register),
     ]
     if kind != "any":
-        words = size // 4
-        port = 2 if kind == "to" else 0
-        expressions.append(nft.load_network(source + size, size, first + words))
-        expressions.append(nft.load_transport(port, 2, first + 2 * words))
+        # Append the destination address and a port to the key, in consecutive 32-bit registers.
+        registers_per_address = address_size // 4
+        port_offset = 2 if kind == "to" else 0
+        expressions.append(
+            nft.load_network(source_offset + address_size, address_size, register + registers_per_address)
+        )
+        expressions.append(nft.load_transport(port_offset, 2, register + 2 * registers_per_address))
     name = kind + version
-    return [*expressions, nft.lookup(name, SETS[name], first)]
+    return [*expressions, nft.lookup(name, SETS[name], register)]

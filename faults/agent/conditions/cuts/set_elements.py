@@ -20,62 +20,72 @@ Sets = Mapping[str, frozenset[bytes]]
 """The set elements of one namespace, by set name. Omitted sets are empty."""
 Addresses = Mapping[str, Sequence[str]]
 """Node name → the addresses by which other nodes know it."""
-_IPV4_ENDS = 8
+_IPV4_PAIR_BYTES = 8
 
 
 def wanted_sets(wanted: DesiredPartitions, places: Mapping[str, NodeLocation]) -> dict[int, Sets]:
     """Compute the set elements for each namespace, by inode. Raises as ``ReceiverPartitions.prepare``."""
-    known = _known(places)
-    found: dict[int, dict[str, set[bytes]]] = {}
-    _cut_whole(wanted.blocks, wanted.cut, places, known, found)
-    _cut_ports(wanted, places, known, found)
+    node_addresses = _addresses_by_node(places)
+    sets_by_inode: dict[int, dict[str, set[bytes]]] = {}
+    _add_full_cuts(wanted.blocks, wanted.cut, places, node_addresses, sets_by_inode)
+    _add_port_cuts(wanted, places, node_addresses, sets_by_inode)
     return {
         inode: {kind: frozenset(elements) for kind, elements in sets.items() if elements}
-        for inode, sets in found.items()
+        for inode, sets in sets_by_inode.items()
         if any(sets.values())
     }
 
 
-def _cut_whole(
+def _add_full_cuts(
     blocks: Blocks,
     cut: Sequence[Sequence[int]],
     locations: Mapping[str, NodeLocation],
-    known: Addresses,
-    found: dict[int, dict[str, set[bytes]]],
+    node_addresses: Addresses,
+    sets_by_inode: dict[int, dict[str, set[bytes]]],
 ) -> None:
-    _reject_same_address(blocks, dict.fromkeys(((i, j) for i, j in cut), True), known)
-    senders: dict[int, set[int]] = {}
-    for i, j in cut:
-        senders.setdefault(j, set()).add(i)
-    for j, from_blocks in senders.items():
-        names = [n for i in sorted(from_blocks) for n in blocks[i]]
-        block_addresses = _any_of((locations[n] for n in names), known)
-        for name in blocks[j]:
+    """Add the set elements that drop all traffic across the cuts to ``sets_by_inode``."""
+    _reject_same_address(
+        blocks, dict.fromkeys(((from_block, to_block) for from_block, to_block in cut), True), node_addresses
+    )
+    sender_blocks: dict[int, set[int]] = {}
+    for from_block, to_block in cut:
+        sender_blocks.setdefault(to_block, set()).add(from_block)
+    for to_block, from_blocks in sender_blocks.items():
+        sender_names = [sender for from_block in sorted(from_blocks) for sender in blocks[from_block]]
+        block_addresses = _source_address_elements(
+            (locations[sender] for sender in sender_names), node_addresses
+        )
+        for name in blocks[to_block]:
             location = locations[name]
-            others = [locations[n] for n in names if n != name]
-            if not others or location.away:
+            other_senders = [locations[sender] for sender in sender_names if sender != name]
+            if not other_senders or location.away:
                 continue
-            sets = found.setdefault(location.inode, {})
-            for kind, elements in (
-                block_addresses if location.own else _to_and_from(location, others, locations, known)
+            sets = sets_by_inode.setdefault(location.inode, {})
+            for set_name, elements in (
+                block_addresses
+                if location.own
+                else _port_elements(location, other_senders, locations, node_addresses)
             ).items():
-                sets.setdefault(kind, set()).update(elements)
+                sets.setdefault(set_name, set()).update(elements)
 
 
-def _cut_ports(
+def _add_port_cuts(
     desired: DesiredPartitions,
     locations: Mapping[str, NodeLocation],
     addresses: Addresses,
     sets_by_inode: dict[int, dict[str, set[bytes]]],
 ) -> None:
+    """Add the set elements of the port-specific cuts to ``sets_by_inode``."""
     refuse_unknown(desired, locations)
     ports_by_pair: dict[tuple[int, int], frozenset[Hashable]] = {}
-    for i, j, cut_ports in desired.port_cut:
-        ports_by_pair[i, j] = ports_by_pair.get((i, j), frozenset()) | set(cut_ports)
+    for from_block, to_block, cut_ports in desired.port_cut:
+        ports_by_pair[from_block, to_block] = ports_by_pair.get((from_block, to_block), frozenset()) | set(
+            cut_ports
+        )
     _reject_same_address(desired.port_blocks, ports_by_pair, addresses)
-    for i, j, cut_ports in desired.port_cut:
-        senders = [locations[name] for name in desired.port_blocks[i]]
-        for receiver in (locations[name] for name in desired.port_blocks[j]):
+    for from_block, to_block, cut_ports in desired.port_cut:
+        senders = [locations[name] for name in desired.port_blocks[from_block]]
+        for receiver in (locations[name] for name in desired.port_blocks[to_block]):
             receiver_ports = numbers(receiver.ports, cut_ports)
             for sender in senders if not receiver.away else ():
                 if sender is receiver:
@@ -85,75 +95,92 @@ def _cut_ports(
                 )
                 sets = sets_by_inode.setdefault(receiver.inode, {})
                 for direction, ports in (("to", receiver_ports), ("from", numbers(sender.ports, cut_ports))):
-                    _add(sets, direction, pairs, ports)
+                    _add_port_elements(sets, direction, pairs, ports)
 
 
-def _known(locations: Mapping[str, NodeLocation]) -> Addresses:
+def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
     """Return the addresses of each node.
 
     An absent node keeps its last addresses, because it may return with them, unless another node now has
     them.
     """
     absent = {name for name, location in locations.items() if location.away and location.what.way != PEER}
-    taken = {a for name, location in locations.items() if name not in absent for a in location.addresses}
+    taken = {
+        address
+        for name, location in locations.items()
+        if name not in absent
+        for address in location.addresses
+    }
     return {
-        name: tuple(a for a in location.addresses if name not in absent or a not in taken)
+        name: tuple(address for address in location.addresses if name not in absent or address not in taken)
         for name, location in locations.items()
     }
 
 
-def _any_of(senders: Iterable[NodeLocation], known: Addresses) -> dict[str, set[bytes]]:
+def _source_address_elements(
+    senders: Iterable[NodeLocation], node_addresses: Addresses
+) -> dict[str, set[bytes]]:
+    """Return the elements of the ``any`` sets that drop every packet from these senders."""
     sets: dict[str, set[bytes]] = {}
     for sender in senders:
         if not sender.addresses:
             raise ValueError(f"{sender.name} has no address, so it cannot be partitioned from other nodes")
-        for address in (*known[sender.name], *sender.beside):
+        for address in (*node_addresses[sender.name], *sender.beside):
             sets.setdefault("any6" if ":" in address else "any4", set()).add(pack_address(address))
     return sets
 
 
-def _to_and_from(
-    location: NodeLocation,
+def _port_elements(
+    receiver: NodeLocation,
     senders: Iterable[NodeLocation],
     locations: Mapping[str, NodeLocation],
-    known: Addresses,
+    node_addresses: Addresses,
 ) -> dict[str, set[bytes]]:
-    if not location.ports:
+    """Return the elements of the ``to`` and ``from`` sets for a receiver in a shared namespace.
+
+    They drop packets from the senders to the receiver's ports, and replies from the senders' ports.
+    """
+    if not receiver.ports:
         raise ValueError(
-            f"{location.name} cannot be partitioned: it shares its network namespace and declares no ports; "
+            f"{receiver.name} cannot be partitioned: it shares its network namespace and declares no ports; "
             "declare 'ports' to identify its traffic"
         )
-    same_address = sum(
-        p.inode == location.inode and p.address == location.address for p in locations.values()
+    nodes_at_address = sum(
+        other.inode == receiver.inode and other.address == receiver.address for other in locations.values()
     )
-    ports = [*location.ports.values(), *probe_ports(same_address)]
+    ports = [*receiver.ports.values(), *probe_ports(nodes_at_address)]
     sets: dict[str, set[bytes]] = {}
     for sender in senders:
-        ends = _address_pairs(known[sender.name], location.addresses)
-        _add(sets, "to", ends, ports)
-        _add(sets, "from", ends, sender.ports.values())
+        address_pairs = _address_pairs(node_addresses[sender.name], receiver.addresses)
+        _add_port_elements(sets, "to", address_pairs, ports)
+        _add_port_elements(sets, "from", address_pairs, sender.ports.values())
     return sets
 
 
 def _address_pairs(senders: Iterable[str], receivers: Sequence[str]) -> list[bytes]:
     """Return every packed (source, destination) address pair of the same IP version."""
     return [
-        pack_address(a) + pack_address(b)
-        for a in senders
-        for b in receivers
-        if b and (":" in a) == (":" in b)
+        pack_address(source) + pack_address(destination)
+        for source in senders
+        for destination in receivers
+        if destination and (":" in source) == (":" in destination)
     ]
 
 
-def _add(sets: dict[str, set[bytes]], kind: str, ends: Iterable[bytes], ports: Iterable[int]) -> None:
+def _add_port_elements(
+    sets: dict[str, set[bytes]], direction: str, address_pairs: Iterable[bytes], ports: Iterable[int]
+) -> None:
     """Add each address pair with each port to the ``to`` or ``from`` set of its IP version."""
-    numbers = [_port(port) for port in ports]
-    for one in ends:
-        version = "4" if len(one) == _IPV4_ENDS else "6"
-        sets.setdefault(f"{kind}{version}", set()).update(one + number for number in numbers)
+    packed_ports = [_pack_port(port) for port in ports]
+    for pair in address_pairs:
+        version = "4" if len(pair) == _IPV4_PAIR_BYTES else "6"
+        sets.setdefault(f"{direction}{version}", set()).update(
+            pair + packed_port for packed_port in packed_ports
+        )
 
 
-def _port(number: int) -> bytes:
+def _pack_port(number: int) -> bytes:
+    """Encode a port for a set key, padded to the 4 bytes of an nftables register."""
     return struct.pack(">Hxx", number)
 
 
@@ -171,22 +198,29 @@ def _reject_same_address(
     sharing_groups = {tuple(names) for names in owners.values() if len(names) > 1}
     if not sharing_groups:
         return
-    block_of = {name: i for i, block in enumerate(blocks) for name in block}
+    block_of = {name: index for index, block in enumerate(blocks) for name in block}
 
-    def how(a: str, b: str) -> Hashable:
-        return cut.get((block_of[a], block_of[b])) if a in block_of and b in block_of else None
+    def cut_between(sender: str, receiver: str) -> Hashable:
+        return (
+            cut.get((block_of[sender], block_of[receiver]))
+            if sender in block_of and receiver in block_of
+            else None
+        )
 
     for names in sharing_groups:
-        for one in names:
-            for other in names:
-                if one != other and how(one, other):
+        for first in names:
+            for second in names:
+                if first != second and cut_between(first, second):
                     raise ValueError(
-                        f"{one} and {other} have the same address: they cannot be partitioned from each other"
+                        f"{first} and {second} have the same address: they cannot be partitioned from each other"
                     )
         for peer in node_addresses:
             if peer in names:
                 continue
-            for treatments in ({how(n, peer) for n in names}, {how(peer, n) for n in names}):
+            for treatments in (
+                {cut_between(member, peer) for member in names},
+                {cut_between(peer, member) for member in names},
+            ):
                 if len(treatments) > 1:
                     raise ValueError(
                         f"{' and '.join(names)} have the same address: {peer} cannot be partitioned from "

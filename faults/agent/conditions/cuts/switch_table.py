@@ -48,7 +48,7 @@ _REPLACED_SETS = {
 }
 """The sets and maps that a change replaces, with their descriptions for messages."""
 _PROTOCOL = bytes([nft.NFPROTO_IPV4])
-_SOURCE, _TARGET = 12, 16
+_SOURCE_OFFSET, _DESTINATION_OFFSET = 12, 16
 _LAST_BLOCK = 0x7FFF_0000
 
 
@@ -79,8 +79,8 @@ class SwitchPartitions:
         self._installed = _NOTHING
         self._rules: list[bytes] = []
         self._generation = -1
-        self._alive_until = 0.0
-        self._damaged: str | None = None
+        self._lease_expiry = 0.0
+        self._damage: str | None = None
         self._install(0.0)
 
     @property
@@ -90,15 +90,16 @@ class SwitchPartitions:
 
     def _install(self, now: float) -> None:
         """Recreate the table, empty except for the remaining lease."""
-        left_s = self._alive_until - now
+        left_s = self._lease_expiry - now
         lease = (
             nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=int(left_s * 1000)) if left_s > 0 else []
         )
+        # Adding the table first lets the deletion succeed even if the table did not exist.
         self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *lease])
         self._rules = self._nft.rules(TABLE)
         self._generation = self._nft.generation()
         self._installed = _NOTHING
-        self._damaged = None
+        self._damage = None
 
     def prepare(
         self, wanted: DesiredPartitions, places: Mapping[str, LabLocation], now: float
@@ -110,55 +111,74 @@ class SwitchPartitions:
         refuse_unknown(wanted, places)
         if self._next_block + len(places) + len(wanted.blocks) > _LAST_BLOCK:
             self._next_block = 1
-        held = {**self._whole(wanted, places), **self._by_port(wanted, places)}
+        contents = {**self._full_cut_elements(wanted, places), **self._port_cut_elements(wanted, places)}
         commands = [nft.flush(TABLE, name) for name in _REPLACED_SETS]
-        for name, elements in held.items():
+        for name, elements in contents.items():
             is_map = name in (_BLOCK[0], _PORT_BLOCK[0])
             commands += nft.elements(TABLE, name, elements if is_map else sorted(elements))
-        return PreparedTransaction(nft.prepare(commands), held, bool(wanted))
+        return PreparedTransaction(nft.prepare(commands), contents, bool(wanted))
 
-    def _marks(self, count: int) -> list[bytes]:
+    def _allocate_marks(self, count: int) -> list[bytes]:
         """Allocate ``count`` new IDs for groups of partitioned nodes, encoded as packet marks."""
         first, self._next_block = self._next_block, self._next_block + count
         return [struct.pack("=I", first + i) for i in range(count)]
 
-    def _whole(self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]) -> Contents:
-        senders = sorted({i for i, _ in desired.cut})
-        marks = dict(zip(senders, self._marks(len(senders))))
+    def _full_cut_elements(
+        self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
+    ) -> Contents:
+        """Return the elements of the ``block`` map and the ``cut`` set, which drop all traffic of a link."""
+        sender_blocks = sorted({block for block, _ in desired.cut})
+        marks = dict(zip(sender_blocks, self._allocate_marks(len(sender_blocks))))
         addresses = {
-            i: [socket.inet_aton(locations[name].address) for name in desired.blocks[i]]
-            for i in {i for pair in desired.cut for i in pair}
+            block: [socket.inet_aton(locations[name].address) for name in desired.blocks[block]]
+            for block in {block for pair in desired.cut for block in pair}
         }
         return {
-            _BLOCK[0]: {address: mark for i, mark in marks.items() for address in addresses[i]},
-            _CUT[0]: dict.fromkeys((marks[i] + to for i, j in desired.cut for to in addresses[j]), b""),
+            _BLOCK[0]: {address: mark for block, mark in marks.items() for address in addresses[block]},
+            _CUT[0]: dict.fromkeys(
+                (
+                    marks[block] + destination
+                    for block, to_block in desired.cut
+                    for destination in addresses[to_block]
+                ),
+                b"",
+            ),
         }
 
-    def _by_port(self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]) -> Contents:
+    def _port_cut_elements(
+        self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
+    ) -> Contents:
+        """Return the elements of the ``port_block`` map and the ``to`` and ``from`` sets.
+
+        Senders of one block share a packet mark only if they declare the same ports.
+        """
         port_groups: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
-        for i in {i for i, _, _ in desired.port_cut}:
-            port_groups[i] = _group_by_ports(locations[name] for name in desired.port_blocks[i])
-        marks = iter(self._marks(sum(map(len, port_groups.values()))))
+        for from_block in {from_block for from_block, _, _ in desired.port_cut}:
+            port_groups[from_block] = _group_by_ports(
+                locations[name] for name in desired.port_blocks[from_block]
+            )
+        marks = iter(self._allocate_marks(sum(map(len, port_groups.values()))))
         senders = {
-            i: [(ports, nodes, next(marks)) for ports, nodes in groups] for i, groups in port_groups.items()
+            from_block: [(ports, nodes, next(marks)) for ports, nodes in groups]
+            for from_block, groups in port_groups.items()
         }
         to_set: dict[bytes, bytes] = {}
         from_set: dict[bytes, bytes] = {}
-        for i, j, cut_ports in desired.port_cut:
-            for receiver in (locations[name] for name in desired.port_blocks[j]):
+        for from_block, to_block, cut_ports in desired.port_cut:
+            for receiver in (locations[name] for name in desired.port_blocks[to_block]):
                 address, dst_ports = socket.inet_aton(receiver.address), numbers(receiver.ports, cut_ports)
-                for ports, _, mark in senders[i]:
-                    to_set |= dict.fromkeys((mark + address + _port(n) for n in dst_ports), b"")
+                for ports, _, mark in senders[from_block]:
+                    to_set |= dict.fromkeys((mark + address + _pack_port(port) for port in dst_ports), b"")
                     from_set |= dict.fromkeys(
-                        (mark + address + _port(n) for n in numbers(ports, cut_ports)), b""
+                        (mark + address + _pack_port(port) for port in numbers(ports, cut_ports)), b""
                     )
-        members = {
+        mark_by_address = {
             socket.inet_aton(node.address): mark
             for groups in senders.values()
             for _, nodes, mark in groups
             for node in nodes
         }
-        return {_PORT_BLOCK[0]: members, _TO[0]: to_set, _FROM[0]: from_set}
+        return {_PORT_BLOCK[0]: mark_by_address, _TO[0]: to_set, _FROM[0]: from_set}
 
     def commit(self, prepared: PreparedTransaction, now: float) -> None:
         """Apply a prepared transaction. ``now`` is the agent's monotonic time in seconds.
@@ -166,7 +186,7 @@ class SwitchPartitions:
         Because this is a new request, a modified or missing table is reinstalled first. Raises OSError; a
         failed transaction changes nothing.
         """
-        if self._damaged:
+        if self._damage:
             self._install(now)
         try:
             self._nft.commit_prepared(prepared.batch)
@@ -182,11 +202,11 @@ class SwitchPartitions:
         Returns the time at which the previous lease expired, or None if it had not. Raises OSError
         (FileNotFoundError if the table is missing, which ``check`` reports).
         """
-        lapsed_at = self._alive_until if self._alive_until and self._alive_until < now else None
+        lapsed_at = self._lease_expiry if self._lease_expiry and self._lease_expiry < now else None
         lease = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
         self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *lease])
         self._generation += 1
-        self._alive_until = now + seconds
+        self._lease_expiry = now + seconds
         return lapsed_at
 
     def check(self) -> str | None:
@@ -196,13 +216,14 @@ class SwitchPartitions:
         """
         generation = self._nft.generation()
         if generation == self._generation:
-            return self._damaged
-        self._damaged = self._missing()
-        if not self._damaged:
+            return self._damage
+        self._damage = self._describe_damage()
+        if not self._damage:
             self._generation = generation
-        return self._damaged
+        return self._damage
 
-    def _missing(self) -> str | None:
+    def _describe_damage(self) -> str | None:
+        """Compare the kernel's table with the installed one; describe the first difference, or return None."""
         if not self._nft.has_table(TABLE):
             return f"the nftables table {TABLE} is gone from the switch"
         if self._nft.rules(TABLE) != self._rules:
@@ -211,7 +232,7 @@ class SwitchPartitions:
             for name, description in _REPLACED_SETS.items():
                 if self._nft.contents(TABLE, name) != self._installed.held[name]:
                     return f"{description} was changed by another program"
-            if self._alive_until and not self._nft.contents(TABLE, _ALIVE[0]):
+            if self._lease_expiry and not self._nft.contents(TABLE, _ALIVE[0]):
                 return "the nftables lease element for the partitions is gone"
         except FileNotFoundError:
             return "one of Seatrial's nftables sets is gone"
@@ -221,9 +242,7 @@ class SwitchPartitions:
         """Do nothing: local-driver nodes never change namespace or address."""
 
     def rest(self) -> None:
-        """Keep the idle nftables table, because only Seatrial uses the namespace that routes between
-        nodes.
-        """
+        """Keep the idle table, because only Seatrial uses the namespace that routes between nodes."""
 
     def remove(self) -> None:
         """Delete the table if it exists."""
@@ -242,16 +261,19 @@ def _group_by_ports(nodes: Iterable[LabLocation]) -> list[tuple[Ports, list[LabL
     return [(dict(ports), members) for ports, members in by_ports.items()]
 
 
-def _port(number: int) -> bytes:
+def _pack_port(number: int) -> bytes:
+    """Encode a port for a set key, padded to the 4 bytes of an nftables register."""
     return struct.pack(">Hxx", number)
 
 
 def _ruleset() -> list[bytes]:
-    mark = (nft.TYPE_MARK, 4)
-    at_port = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)
-    first = nft.REG32_00
+    """Build the commands that create the table shown in the module docstring."""
+    # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
+    mark_type = (nft.TYPE_MARK, 4)
+    port_key_type = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)
+    register = nft.REG32_00
     lease_expired = (
-        nft.load_protocol(first), nft.lookup(*_ALIVE, first, missing=True), nft.verdict(nft.ACCEPT)
+        nft.load_protocol(register), nft.lookup(*_ALIVE, register, missing=True), nft.verdict(nft.ACCEPT)
     )  # fmt: skip
     rules = (
         lease_expired,
@@ -259,25 +281,25 @@ def _ruleset() -> list[bytes]:
         _drop_expressions(_CUT),
         _mark_expressions(_PORT_BLOCK),
     )
-    by_port = (_drop_expressions(_TO, port_at=2), _drop_expressions(_FROM, port_at=0))
+    port_rules = (_drop_expressions(_TO, port_at=2), _drop_expressions(_FROM, port_at=0))
     return [
         nft.table(TABLE),
         nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT),
-        nft.new_set(TABLE, *_BLOCK, (nft.TYPE_IPV4, 4), data=mark),
+        nft.new_set(TABLE, *_BLOCK, (nft.TYPE_IPV4, 4), data=mark_type),
         nft.new_set(TABLE, *_CUT, (nft.TYPE_MARK << 6 | nft.TYPE_IPV4, 8)),
-        nft.new_set(TABLE, *_PORT_BLOCK, (nft.TYPE_IPV4, 4), data=mark),
-        nft.new_set(TABLE, *_TO, at_port),
-        nft.new_set(TABLE, *_FROM, at_port),
+        nft.new_set(TABLE, *_PORT_BLOCK, (nft.TYPE_IPV4, 4), data=mark_type),
+        nft.new_set(TABLE, *_TO, port_key_type),
+        nft.new_set(TABLE, *_FROM, port_key_type),
         nft.forward_chain(TABLE, "forward"),
-        *(nft.rule(TABLE, "forward", *one) for one in (*rules, *by_port)),
+        *(nft.rule(TABLE, "forward", *expressions) for expressions in (*rules, *port_rules)),
     ]
 
 
-def _mark_expressions(blocks: tuple[str, int]) -> list[bytes]:
+def _mark_expressions(block_map: tuple[str, int]) -> list[bytes]:
     """Build nftables expressions that mark a packet with the ID of its sender's partition group."""
-    first = nft.REG32_00
+    register = nft.REG32_00
     return [
-        nft.load_network(_SOURCE, 4, first), nft.lookup(*blocks, first, into=first), nft.set_mark(first)
+        nft.load_network(_SOURCE_OFFSET, 4, register), nft.lookup(*block_map, register, into=register), nft.set_mark(register)
     ]  # fmt: skip
 
 
@@ -286,8 +308,12 @@ def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[
 
     With ``port_at``, the key also includes the port at that offset in the transport header.
     """
-    first, second, third = nft.REG32_00, nft.REG32_01, nft.REG32_02
-    with_port = [] if port_at is None else [nft.load_transport(port_at, 2, third)]
-    has_ports = [] if port_at is None else nft.unless_icmp(first, socket.IPPROTO_ICMP)
-    key = [nft.load_mark(first), nft.load_network(_TARGET, 4, second), *with_port]
-    return [*has_ports, *key, nft.lookup(*cut, first), nft.verdict(nft.DROP)]
+    mark_register, address_register, port_register = nft.REG32_00, nft.REG32_01, nft.REG32_02
+    load_port = [] if port_at is None else [nft.load_transport(port_at, 2, port_register)]
+    skip_icmp = [] if port_at is None else nft.unless_icmp(mark_register, socket.IPPROTO_ICMP)
+    load_key = [
+        nft.load_mark(mark_register),
+        nft.load_network(_DESTINATION_OFFSET, 4, address_register),
+        *load_port,
+    ]
+    return [*skip_icmp, *load_key, nft.lookup(*cut, mark_register), nft.verdict(nft.DROP)]

@@ -46,12 +46,12 @@ _CHAIN, _NAMES, _FAILED = "input", "names", "failed"
 _DROPPED, _DROPPED_MS = ("dropped", 2), 3_600_000
 _PRIORITY = -10
 _TCP, _UDP, _PORT = 6, 17, b"\0\x35"
-_HEAD = 12
+_HEADER_BYTES = 12
 """Size of the DNS header in bytes. TCP adds a two-byte length prefix."""
-_MOST = 255
-_AFTER, _AFTER_MASK = bytes([0, 0, 0, 1]), bytes([0xFE, 0, 0x7F, 0xFF])
+_MAX_NAME_BYTES = 255
+_NAME_SUFFIX, _NAME_SUFFIX_MASK = bytes([0, 0, 0, 1]), bytes([0xFE, 0, 0x7F, 0xFF])
 """Pattern after the queried name: QTYPE below 512 and QCLASS IN, ignoring the unicast bit."""
-_PIECE = 16
+_CHUNK_BYTES = 16
 
 
 def encode_name(host: str) -> tuple[bytes, bytes]:
@@ -60,11 +60,11 @@ def encode_name(host: str) -> tuple[bytes, bytes]:
     Raises ValueError for an invalid host name.
     """
     try:
-        plain = host.rstrip(".").encode("ascii" if host.isascii() else "idna")
+        encoded = host.rstrip(".").encode("ascii" if host.isascii() else "idna")
     except UnicodeError:
-        plain = b""
-    labels = plain.split(b".")
-    if not all(1 <= len(label) <= 63 for label in labels) or len(plain) > 253 or b" " in plain:
+        encoded = b""
+    labels = encoded.split(b".")
+    if not all(1 <= len(label) <= 63 for label in labels) or len(encoded) > 253 or b" " in encoded:
         raise ValueError(f"{host!r} is not a valid host name")
     name = b"".join(bytes([len(label)]) + label.upper() for label in labels) + b"\0"
     # A label length is at most 63, so it is never mistaken for a letter.
@@ -76,10 +76,10 @@ class DnsDropTable(LeasedTable):
     """The DNS failure table in one network namespace. Raises OSError."""
 
     def __init__(self, node: Node, undo: UndoLog) -> None:
-        note = _mark(Owner.name)
-        super().__init__(TABLE, note, node.place, node.name, rules=f"of {TABLE}", kept=TABLE)
+        comment = _owner_comment(Owner.name)
+        super().__init__(TABLE, comment, node.place, node.name, rules=f"of {TABLE}", kept=TABLE)
         self._undo = undo
-        self._number = 0
+        self._undo_record = 0
         self.unreported_since: float | None = None
         """When the rules were installed, until a dropped response has been reported."""
 
@@ -87,7 +87,9 @@ class DnsDropTable(LeasedTable):
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
         if owner := self.foreign_owner():
             raise OSError(f"{self.where} already has an nftables table {TABLE} ({owner})")
-        self._number = self._number or self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
+        self._undo_record = self._undo_record or self._undo.record_undo(
+            "names", inode=self.inode, agent=Owner.name
+        )
         self.make(_ruleset(hosts), left_s)
         self.unreported_since = current_time()
 
@@ -98,7 +100,7 @@ class DnsDropTable(LeasedTable):
     def remove(self) -> None:
         """Delete the table if it exists and belongs to this agent, and release the namespace."""
         super().remove()
-        self._undo.done(self._number)
+        self._undo.done(self._undo_record)
 
 
 class DnsReconciler:
@@ -111,13 +113,13 @@ class DnsReconciler:
         self._nodes = nodes
         self._undo = undo
         self._desired: dict[str, list[str]] = {}
-        self._silences: dict[str, DnsDropTable] = {}
-        self._alive_until = 0.0
+        self._tables: dict[str, DnsDropTable] = {}
+        self._lease_expiry = 0.0
         self._now = 0.0
 
     def prepare(self, wanted: Any) -> dict[str, list[str]]:
         """Validate the request. Raises LookupError for an unknown node, otherwise ValueError."""
-        read: dict[str, list[str]] = {}
+        hosts_by_node: dict[str, list[str]] = {}
         for name, hosts in (wanted or {}).items():
             if name not in self._nodes.all:
                 raise LookupError(f"there is no node {name!r}")
@@ -128,43 +130,44 @@ class DnsReconciler:
                 )
             for host in hosts:
                 encode_name(host)
-            read[name] = sorted(set(hosts))
-        return {name: hosts for name, hosts in read.items() if hosts}
+            hosts_by_node[name] = sorted(set(hosts))
+        return {name: hosts for name, hosts in hosts_by_node.items() if hosts}
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Make DNS resolution fail for exactly these host names."""
-        before, self._desired = self._desired, dict(prepared)
+        previous, self._desired = self._desired, dict(prepared)
         self._now = max(self._now, since)
         problems: list[str] = []
-        for name in {**before, **self._desired}:
-            if before.get(name) != self._desired.get(name) or self._is_damaged(name):
+        for name in {**previous, **self._desired}:
+            if previous.get(name) != self._desired.get(name) or self._is_damaged(name):
                 problems += self._reconcile(name)
         done(problems)
 
     def _is_damaged(self, name: str) -> bool:
-        silence = self._silences.get(name)
-        return silence is not None and silence.check(False) is not None
+        """Return whether the node has a table that another program has changed or removed."""
+        table = self._tables.get(name)
+        return table is not None and table.check(False) is not None
 
     def _reconcile(self, name: str) -> list[str]:
         """Reconcile a node's table with the desired state and return any problems."""
         node, hosts = self._nodes[name], self._desired.get(name)
-        silence = self._silences.get(name)
+        table = self._tables.get(name)
         self._report_drops(name)
         try:
-            if silence and (not hosts or silence.inode != node.place.inode):
-                del self._silences[name]
-                silence.remove()
+            if table and (not hosts or table.inode != node.place.inode):
+                del self._tables[name]
+                table.remove()
             if hosts and node.place.inode:
-                if name not in self._silences:
-                    self._silences[name] = DnsDropTable(node, self._undo)
-                self._silences[name].install(hosts, self._alive_until - self._now)
+                if name not in self._tables:
+                    self._tables[name] = DnsDropTable(node, self._undo)
+                self._tables[name].install(hosts, self._lease_expiry - self._now)
         except OSError as problem:
             return [f"{name}: the DNS failure cannot be injected: {problem.strerror or problem}"]
         return []
 
     def _report_drops(self, name: str) -> None:
         """Emit ``dns_dropped`` once for each set of rules that has affected the node."""
-        table = self._silences.get(name)
+        table = self._tables.get(name)
         with contextlib.suppress(OSError):  # a missing table is reported as drift
             if table and table.unreported_since is not None and table.has_dropped():
                 self._emit("dns_dropped", node=name, **{"from": table.unreported_since})
@@ -172,8 +175,8 @@ class DnsReconciler:
 
     def follow(self, node: Node) -> None:
         """Reinstall the table if the node has a new network namespace."""
-        silence = self._silences.get(node.name)
-        if node.name in self._desired and (silence is None or silence.inode != node.place.inode):
+        table = self._tables.get(node.name)
+        if node.name in self._desired and (table is None or table.inode != node.place.inode):
             for text in self._reconcile(node.name):
                 self._emit("problem", text=text, node=node.name)
 
@@ -184,22 +187,22 @@ class DnsReconciler:
         """Report missing or modified tables, by node."""
         self._now = now
         drift: dict[str | None, str] = {}
-        for name, silence in self._silences.items():
+        for name, table in self._tables.items():
             self._report_drops(name)
             try:
-                why = silence.check(bool(self._alive_until))
+                reason = table.check(bool(self._lease_expiry))
             except OSError as problem:
-                why = f"the DNS failure rules cannot be read back: {problem}"
-            if why:
-                drift[name] = why
+                reason = f"the DNS failure rules cannot be read back: {problem}"
+            if reason:
+                drift[name] = reason
         return drift
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``, after which the kernel ends the fault."""
-        self._now, self._alive_until = now, now + seconds
-        for name, silence in self._silences.items():
+        self._now, self._lease_expiry = now, now + seconds
+        for name, table in self._tables.items():
             try:
-                silence.renew(seconds)
+                table.renew(seconds)
             except FileNotFoundError:
                 continue  # a missing table is not recreated
             except OSError as problem:
@@ -211,12 +214,13 @@ class DnsReconciler:
 
     def capabilities(self) -> Mapping[str, Any]:
         """Report whether this host supports DNS failures."""
+        # works() returns the reason for a failure, or None.
         return {"dns": works() or True}
 
     def close(self) -> None:
         """Remove the nftables tables that cause DNS failures."""
         self._desired = {}
-        for name in list(self._silences):
+        for name in list(self._tables):
             for text in self._reconcile(name):
                 self._emit("problem", text=text, node=name)
 
@@ -245,15 +249,16 @@ def works() -> str | None:
 
 def undo_dns(record: Mapping[str, Any]) -> str | None:
     """Undo a ``names`` record, which has the namespace's ``inode`` and the owning ``agent``."""
-    remove_from(int(record["inode"]), TABLE, _mark(str(record["agent"])))
+    remove_from(int(record["inode"]), TABLE, _owner_comment(str(record["agent"])))
     return None
 
 
-def _mark(owner: str) -> str:
+def _owner_comment(owner: str) -> str:
     return f"agent {owner}"
 
 
 def _ruleset(hosts: Iterable[str]) -> list[bytes]:
+    """Build the commands that create the sets, chains and rules that drop responses for these hosts."""
     register = nft.REG32_00
     rules = [
         alive_set(TABLE),
@@ -263,19 +268,21 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
         _rule(_CHAIN, *unless_alive()),
     ]
     for protocol in (_UDP, _TCP):
-        kind = (nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([protocol])))
-        port = (nft.load_transport(0, 2, register), nft.same(register, _PORT))
-        rules.append(_rule(_CHAIN, *kind, *port, nft.go_to(_NAMES)))
+        match_protocol = (nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([protocol])))
+        match_source_port = (nft.load_transport(0, 2, register), nft.same(register, _PORT))
+        rules.append(_rule(_CHAIN, *match_protocol, *match_source_port, nft.go_to(_NAMES)))
     for host in hosts:
         name, mask = encode_name(host)
-        for offset in range(_HEAD, _HEAD + 2 + _MOST - len(name) + 1):
-            rules.append(_rule(_NAMES, *_match(offset, name + _AFTER, mask + _AFTER_MASK)))
+        # The name may follow subdomain labels, and over TCP also the 2-byte length prefix.
+        for offset in range(_HEADER_BYTES, _HEADER_BYTES + 2 + _MAX_NAME_BYTES - len(name) + 1):
+            rules.append(_rule(_NAMES, *_match(offset, name + _NAME_SUFFIX, mask + _NAME_SUFFIX_MASK)))
     return rules
 
 
 def _failed_chain() -> list[bytes]:
     """Build the chain that drops a response, and records it unless it is for one of Seatrial's probes."""
     register, drop = nft.REG32_00, nft.verdict(nft.DROP)
+    # Match the IPv4 source address 127.x.y.53 (bytes 12 to 15 of the header), where x is not 0.
     from_probe_server = (
         *(nft.load_protocol(register), nft.same(register, bytes([nft.NFPROTO_IPV4]))),
         *(nft.load_network(12, 1, register), nft.same(register, b"\x7f")),
@@ -295,11 +302,14 @@ def _failed_chain() -> list[bytes]:
 def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
     """Build expressions that drop a packet whose masked payload has ``value`` at ``offset``."""
     expressions = []
-    for at in range(0, len(value), _PIECE):
-        piece, bits = value[at : at + _PIECE], mask[at : at + _PIECE]
+    for start in range(0, len(value), _CHUNK_BYTES):
+        chunk, chunk_mask = value[start : start + _CHUNK_BYTES], mask[start : start + _CHUNK_BYTES]
         register = nft.REG32_00
-        expressions += [nft.load_payload(offset + at, len(piece), register), nft.masked(register, bits)]
-        expressions.append(nft.same(register, piece))
+        expressions += [
+            nft.load_payload(offset + start, len(chunk), register),
+            nft.masked(register, chunk_mask),
+        ]
+        expressions.append(nft.same(register, chunk))
     return [*expressions, nft.go_to(_FAILED)]
 
 

@@ -13,7 +13,7 @@ CPU, MEMORY, IO = "cpu", "memory", "blkio"
 """``blkio`` is v1 only. The v2 ``io`` controller does not throttle previously written files."""
 ACCOUNT = "cpuacct"
 """The v1 controller for CPU accounting, which may be in a separate hierarchy."""
-_EXITING = 0x4
+_PF_EXITING = 0x4
 
 
 class Hierarchy(NamedTuple):
@@ -26,8 +26,8 @@ class Hierarchy(NamedTuple):
 
     def folder(self, group: str) -> str:
         """Convert a cgroup name from /proc/PID/cgroup to a file system path."""
-        inner = group.removeprefix(self.root.rstrip("/")) if group.startswith(self.root) else group
-        return os.path.normpath(self.mount + "/" + inner)
+        relative_path = group.removeprefix(self.root.rstrip("/")) if group.startswith(self.root) else group
+        return os.path.normpath(self.mount + "/" + relative_path)
 
     def group_of(self, pid: int | str) -> str | None:
         """Return the path of a process's cgroup, or None if the process is exiting or gone."""
@@ -35,14 +35,20 @@ class Hierarchy(NamedTuple):
             with open(f"/proc/{pid}/cgroup") as file:
                 lines = file.read().splitlines()
             with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+                # The flags are the seventh field after the parenthesized command name.
                 flags = int(file.read(1024).rpartition(b")")[2].split()[6])
         except OSError:
             return None
-        if flags & _EXITING:  # the kernel reports an exiting process as being in the root cgroup
+        if flags & _PF_EXITING:  # the kernel reports an exiting process as being in the root cgroup
             return None
         for line in lines:
-            _, names, group = line.split(":", 2)
-            if (not names) if self.version == 2 else bool(self.controllers & set(names.split(","))):
+            _, controller_names, group = line.split(":", 2)
+            # The line of cgroup v2 lists no controllers.
+            if (
+                (not controller_names)
+                if self.version == 2
+                else bool(self.controllers & set(controller_names.split(",")))
+            ):
                 return self.folder(group.removesuffix(" (deleted)"))
         return None
 
@@ -52,24 +58,24 @@ def find() -> list[Hierarchy]:
     hierarchies: dict[tuple[int, frozenset[str]], Hierarchy] = {}
     with open("/proc/self/mountinfo") as file:
         for line in file:
-            words = line.split()
-            kind, options = words[words.index("-") + 1], words[-1].split(",")
-            mount, root = _unescaped(words[4]), _unescaped(words[3])
-            if kind == "cgroup2":
-                names = frozenset(read(mount + "/cgroup.controllers").split())
-                hierarchies.setdefault((2, frozenset()), Hierarchy(2, names, mount, root))
-            elif kind == "cgroup":
-                names = frozenset(options) & {CPU, MEMORY, ACCOUNT, IO}
-                if names:
-                    hierarchies.setdefault((1, names), Hierarchy(1, names, mount, root))
+            fields = line.split()
+            file_system, options = fields[fields.index("-") + 1], fields[-1].split(",")
+            mount, root = _unescaped(fields[4]), _unescaped(fields[3])
+            if file_system == "cgroup2":
+                controllers = frozenset(read(mount + "/cgroup.controllers").split())
+                hierarchies.setdefault((2, frozenset()), Hierarchy(2, controllers, mount, root))
+            elif file_system == "cgroup":
+                controllers = frozenset(options) & {CPU, MEMORY, ACCOUNT, IO}
+                if controllers:
+                    hierarchies.setdefault((1, controllers), Hierarchy(1, controllers, mount, root))
     return list(hierarchies.values())
 
 
 def with_controller(hierarchies: list[Hierarchy], controller: str) -> Hierarchy | None:
     """Return the hierarchy that has the controller, or None."""
-    for one in hierarchies:
-        if controller in one.controllers:
-            return one
+    for hierarchy in hierarchies:
+        if controller in hierarchy.controllers:
+            return hierarchy
     return None
 
 
@@ -84,13 +90,13 @@ def read(path: str) -> str:
 
 def write(path: str, value: str) -> None:
     """Write a value in one call. Raises OSError with the path."""
-    handle = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
+    fd = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
     try:
-        os.write(handle, value.encode())
+        os.write(fd, value.encode())
     except OSError as problem:
         raise OSError(problem.errno, problem.strerror, path) from None
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 def table(path: str) -> dict[str, int]:
@@ -105,4 +111,5 @@ def processes(folder: str) -> list[int]:
 
 
 def _unescaped(path: str) -> str:
+    """Decode the octal escapes with which mountinfo writes spaces and other special characters."""
     return path.encode().decode("unicode_escape") if "\\" in path else path

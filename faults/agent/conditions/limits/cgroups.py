@@ -34,7 +34,7 @@ from faults.agent.conditions.limits.cgroup_hierarchies import (
 from faults.agent.undo import start_ticks
 
 PREFIX = "seatrial."
-_ENABLED = "user.seatrial"
+_ENABLED_XATTR = "user.seatrial"
 _PASSES = 50
 """Maximum passes when moving processes. Each pass catches those forked during the previous one."""
 _TIMEOUT_S = 2.0
@@ -63,29 +63,29 @@ def missing_controller(controller: str) -> str | None:
     """Return an error message if no mounted hierarchy has the controller, otherwise None."""
     if with_controller(find(), controller) is not None:
         return None
-    old = (
+    v1_note = (
         " in cgroup v1 (cgroup v2 does not throttle files that were written earlier)"
         if controller == IO
         else ""
     )
-    return f"this machine has no cgroup controller {controller}{old}"
+    return f"this machine has no cgroup controller {controller}{v1_note}"
 
 
 def works(controller: str) -> str | None:
     """Try the controller on a temporary process; return None on success, otherwise the reason."""
-    tree = with_controller(find(), controller)
-    if tree is None:
+    hierarchy = with_controller(find(), controller)
+    if hierarchy is None:
         return missing_controller(controller)
-    waits, gate = os.pipe2(os.O_CLOEXEC)
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
-        os.close(gate)
-        os.read(waits, 1)
+        os.close(write_fd)
+        os.read(read_fd, 1)  # block until the parent closes the pipe
         os._exit(0)
-    os.close(waits)
+    os.close(read_fd)
     group: Cgroup | None = None
     try:
-        group = Cgroup(tree, Owner.name, "probe", [pid], lambda record: None)
+        group = Cgroup(hierarchy, Owner.name, "probe", [pid], lambda record: None)
         group.enable(controller)
         return None
     except (CgroupError, OSError) as problem:
@@ -93,7 +93,7 @@ def works(controller: str) -> str | None:
     finally:
         if group:
             restore_and_remove(group.record, patience_s=_TIMEOUT_S)
-        os.close(gate)
+        os.close(write_fd)
         os.waitpid(pid, 0)
 
 
@@ -106,17 +106,17 @@ class Cgroup:
         """Pid → (start time, original cgroup)."""
         if not self.was:
             raise CgroupError(f"{node} has no process to limit")
-        formers = Counter(group for _, group in self.was.values())
-        self.home = formers.most_common(1)[0][0]
-        self._note = note
-        self._above = _find_parent(tree, os.path.commonpath(list(formers)), set(self.was))
-        self.folder = os.path.join(self._above, PREFIX + owner + "." + re.sub(r"[^\w-]", "_", node))
-        self._note(self.record)
+        original_counts = Counter(group for _, group in self.was.values())
+        self.home = original_counts.most_common(1)[0][0]
+        self._write_undo_record = note
+        self._parent = _find_parent(tree, os.path.commonpath(list(original_counts)), set(self.was))
+        self.folder = os.path.join(self._parent, PREFIX + owner + "." + re.sub(r"[^\w-]", "_", node))
+        self._write_undo_record(self.record)
         try:
             with contextlib.suppress(FileExistsError):
                 os.mkdir(self.folder)
         except OSError as problem:
-            raise CgroupError(f"cannot create a cgroup in {self._above}: {problem.strerror}") from None
+            raise CgroupError(f"cannot create a cgroup in {self._parent}: {problem.strerror}") from None
         try:
             for pid in self.was:
                 self._move(pid)
@@ -132,19 +132,26 @@ class Cgroup:
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
         """Move processes in until no new ones appear; return the pids that were found outside."""
-        met: list[int] = []
+        moved_pids: list[int] = []
         for _ in range(_PASSES):
-            outside = {p: g for p in find_pids() if (g := self.tree.group_of(p)) not in (None, self.folder)}
+            outside = {
+                candidate: cgroup
+                for candidate in find_pids()
+                if (cgroup := self.tree.group_of(candidate)) not in (None, self.folder)
+            }
             if not outside:
                 break
-            new = {pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in met}
-            if any(group != self.home and pid not in self.was for pid, (_, group) in new.items()):
-                self.was |= new
-                self._note(self.record)
+            newcomers = {
+                pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in moved_pids
+            }
+            # Undo moves unrecorded processes to ``home``, so record those that came from elsewhere.
+            if any(group != self.home and pid not in self.was for pid, (_, group) in newcomers.items()):
+                self.was |= newcomers
+                self._write_undo_record(self.record)
             for pid in outside:
                 self._move(pid)
-            met += list(new)
-        return met
+            moved_pids += list(newcomers)
+        return moved_pids
 
     def _move(self, pid: int) -> None:
         try:
@@ -161,18 +168,34 @@ class Cgroup:
         if self.tree.version == 1:
             return
         ancestors = [self.tree.mount]
-        for part in os.path.relpath(self._above, self.tree.mount).split("/"):
+        for part in os.path.relpath(self._parent, self.tree.mount).split("/"):
             ancestors += [os.path.join(ancestors[-1], part)] if part != "." else []
-        disabled = [f for f in ancestors if controller not in read(f + "/cgroup.subtree_control").split()]
+        disabled = [
+            ancestor
+            for ancestor in ancestors
+            if controller not in read(ancestor + "/cgroup.subtree_control").split()
+        ]
         # This cgroup may depend on a controller that was enabled for another Seatrial cgroup.
-        shared = [f for g in _owned_in(ancestors) for f, c in _enabled(g) if c == controller]
+        shared = [
+            ancestor
+            for other_cgroup in _owned_in(ancestors)
+            for ancestor, enabled_controller in _enabled_controllers(other_cgroup)
+            if enabled_controller == controller
+        ]
         try:
-            _remember(self.folder, [[f, controller] for f in ancestors if f in disabled or f in shared])
+            _record_enabled_controllers(
+                self.folder,
+                [
+                    [ancestor, controller]
+                    for ancestor in ancestors
+                    if ancestor in disabled or ancestor in shared
+                ],
+            )
             for folder in disabled:
                 write(folder + "/cgroup.subtree_control", "+" + controller)
         except OSError as problem:
             raise CgroupError(
-                f"the cgroup controller {controller} is not delegated to {self._above} and cannot be enabled"
+                f"the cgroup controller {controller} is not delegated to {self._parent} and cannot be enabled"
                 f" in {problem.filename}: {problem.strerror}"
             ) from None
 
@@ -211,17 +234,17 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
     if not os.path.basename(folder).startswith(PREFIX):
         return f"{folder} is not one of Seatrial's cgroups"
     deadline = time.monotonic() + patience_s
-    why: str | None = None
+    error: str | None = None
     while os.path.isdir(folder):
         try:
-            _disable(folder)
-            for pid, (began, group) in record["was"].items():
-                if start_ticks(int(pid)) == began and int(pid) in processes(folder):
-                    _move(int(pid), _existing(group))
+            _disable_controllers(folder)
+            for pid, (started, original_cgroup) in record["was"].items():
+                if start_ticks(int(pid)) == started and int(pid) in processes(folder):
+                    _move(int(pid), _nearest_existing(original_cgroup))
             for _ in range(_PASSES):
                 pids = processes(folder)
                 for pid in pids:
-                    _move(pid, _existing(home))
+                    _move(pid, _nearest_existing(home))
                 if not pids:
                     break
             os.rmdir(folder)
@@ -229,9 +252,9 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
         except FileNotFoundError:
             return None
         except OSError as problem:
-            why = f"the cgroup {folder} could not be removed: {problem.strerror}"
+            error = f"the cgroup {folder} could not be removed: {problem.strerror}"
         if time.monotonic() >= deadline:
-            return why
+            return error
         time.sleep(_PAUSE_S)
     return None
 
@@ -244,9 +267,9 @@ def undo_group(record: Mapping[str, Any]) -> str | None:
 def own_ancestors() -> list[str]:
     """List this process's cgroups and their ancestors, in which a local agent may create cgroups."""
     ancestors = []
-    for tree in find():
-        folder = tree.group_of("self")
-        while folder and folder.startswith(tree.mount):
+    for hierarchy in find():
+        folder = hierarchy.group_of("self")
+        while folder and folder.startswith(hierarchy.mount):
             ancestors.append(folder)
             folder = os.path.dirname(folder)
     return ancestors
@@ -255,13 +278,13 @@ def own_ancestors() -> list[str]:
 def remove_owned(owner: str, folders: Iterable[str]) -> list[str]:
     """Remove an exited local agent's cgroups from these folders and return any errors."""
     groups = _owned_in(folders, f"{PREFIX}{owner}.")
-    return [why for group in groups if (why := remove_leftover(group))]
+    return [error for group in groups if (error := remove_leftover(group))]
 
 
 def leftovers() -> list[str]:
     """List the paths of all empty Seatrial cgroups on this host whose agent has exited."""
-    groups = [group for tree in find() for group in _owned_below(tree.mount)]
-    return [group for group in groups if _dead(os.path.basename(group)) and not processes(group)]
+    groups = [group for hierarchy in find() for group in _owned_below(hierarchy.mount)]
+    return [group for group in groups if _owner_has_exited(os.path.basename(group)) and not processes(group)]
 
 
 def remove_leftover(folder: str) -> str | None:
@@ -270,14 +293,15 @@ def remove_leftover(folder: str) -> str | None:
     return restore_and_remove(record, patience_s=_TIMEOUT_S)
 
 
-def _dead(name: str) -> bool:
-    lab = re.match(r"(\d+)-(\d+)\.", name.removeprefix(PREFIX))
-    return lab is not None and start_ticks(int(lab[1])) != int(lab[2])
+def _owner_has_exited(name: str) -> bool:
+    """Return whether the agent named in a cgroup's name (``PID-STARTED``) has exited."""
+    owner_match = re.match(r"(\d+)-(\d+)\.", name.removeprefix(PREFIX))
+    return owner_match is not None and start_ticks(int(owner_match[1])) != int(owner_match[2])
 
 
-def _find_parent(tree: Hierarchy, group: str, pids: set[int]) -> str:
+def _find_parent(hierarchy: Hierarchy, group: str, pids: set[int]) -> str:
     """Find the nearest cgroup, from ``group`` upward, that can enable controllers for a child."""
-    while tree.version == 2 and group != tree.mount and set(processes(group)) - pids:
+    while hierarchy.version == 2 and group != hierarchy.mount and set(processes(group)) - pids:
         group = os.path.dirname(group)
     return group
 
@@ -291,43 +315,56 @@ def _move(pid: int, folder: str) -> None:
             raise
 
 
-def _existing(group: str) -> str:
+def _nearest_existing(group: str) -> str:
+    """Return the cgroup's path or, if it has been removed, that of its nearest existing ancestor."""
     while not os.path.isdir(group):
         group = os.path.dirname(group)
     return group
 
 
 def _owned_in(folders: Iterable[str], prefix: str = PREFIX) -> list[str]:
+    """List the cgroups directly in these folders whose names start with ``prefix``."""
     groups = []
     for folder in folders:
         with contextlib.suppress(OSError):
-            groups += [os.path.join(folder, one) for one in os.listdir(folder) if one.startswith(prefix)]
+            groups += [os.path.join(folder, name) for name in os.listdir(folder) if name.startswith(prefix)]
     return groups
 
 
-def _enabled(folder: str) -> list[list[str]]:
+def _enabled_controllers(folder: str) -> list[list[str]]:
     """Read the [ancestor path, controller] pairs that were enabled for a Seatrial cgroup."""
     try:
-        enabled: list[list[str]] = json.loads(os.getxattr(folder, _ENABLED))
+        enabled: list[list[str]] = json.loads(os.getxattr(folder, _ENABLED_XATTR))
     except (OSError, ValueError):
         return []
     return enabled
 
 
-def _remember(folder: str, enabled: list[list[str]]) -> None:
+def _record_enabled_controllers(folder: str, enabled: list[list[str]]) -> None:
+    """Add [ancestor path, controller] pairs to the cgroup's xattr, so that they can be disabled later."""
     if enabled:
-        known = _enabled(folder)
-        both = known + [one for one in enabled if one not in known]
-        os.setxattr(folder, _ENABLED, json.dumps(both).encode())
+        recorded = _enabled_controllers(folder)
+        merged = recorded + [pair for pair in enabled if pair not in recorded]
+        os.setxattr(folder, _ENABLED_XATTR, json.dumps(merged).encode())
 
 
-def _disable(folder: str) -> None:
+def _disable_controllers(folder: str) -> None:
     """Disable, bottom up, the controllers enabled for this cgroup that no other one still needs."""
-    for above, controller in reversed(_enabled(folder)):
-        resting = [g for g in _owned_below(above) if g != folder and [above, controller] in _enabled(g)]
-        if not resting and controller in read(above + "/cgroup.subtree_control").split():
-            write(above + "/cgroup.subtree_control", "-" + controller)
+    for ancestor, controller in reversed(_enabled_controllers(folder)):
+        dependents = [
+            cgroup
+            for cgroup in _owned_below(ancestor)
+            if cgroup != folder and [ancestor, controller] in _enabled_controllers(cgroup)
+        ]
+        if not dependents and controller in read(ancestor + "/cgroup.subtree_control").split():
+            write(ancestor + "/cgroup.subtree_control", "-" + controller)
 
 
 def _owned_below(folder: str) -> list[str]:
-    return [os.path.join(f, d) for f, folders, _ in os.walk(folder) for d in folders if d.startswith(PREFIX)]
+    """List Seatrial's cgroups at any depth below a folder."""
+    return [
+        os.path.join(parent, name)
+        for parent, names, _ in os.walk(folder)
+        for name in names
+        if name.startswith(PREFIX)
+    ]

@@ -34,12 +34,12 @@ class TmpfsShrinker:
     def fill(self, done: Done) -> None:
         """Shrink the volume to its used size and call ``done`` synchronously."""
         for _ in range(_TRIES):
-            at = os.statvfs(self._volume.folder)
-            if not at.f_bfree:
+            stats = os.statvfs(self._volume.folder)
+            if not stats.f_bfree:
                 done(None)
                 return
             try:
-                reconfigure(self._volume.folder, size=str((at.f_blocks - at.f_bfree) * at.f_frsize))
+                reconfigure(self._volume.folder, size=str((stats.f_blocks - stats.f_bfree) * stats.f_frsize))
             except OSError as problem:
                 if problem.errno != errno.EINVAL:  # EINVAL: usage grew meanwhile, so retry
                     done(f"{self._volume.folder} cannot be shrunk: {problem.strerror}")
@@ -85,12 +85,12 @@ class Ballast:
         os.close(write_fd)
         self._pidfd = syscalls.pidfd_open(self._child)
 
-        def ended() -> None:
+        def on_child_exit() -> None:
             self._reap()
             with open(read_fd, "rb") as pipe:
                 done(pipe.read().decode() or None)
 
-        self._loop.when_readable(self._pidfd, ended)
+        self._loop.when_readable(self._pidfd, on_child_exit)
 
     def full(self) -> bool:
         """Return whether the file system has no available blocks."""
@@ -104,6 +104,7 @@ class Ballast:
         return undo_ballast({"path": self.path})
 
     def _reap(self) -> None:
+        """Wait for the child process that wrote the ballast file, and stop watching it."""
         self._loop.forget(self._pidfd)
         os.close(self._pidfd)
         os.waitpid(self._child, 0)
@@ -112,14 +113,14 @@ class Ballast:
 
 def can_fill() -> bool:
     """Return whether posix_fallocate works here, by trying it on a memfd."""
-    handle = syscalls.memfd_create("seatrial")
+    fd = syscalls.memfd_create("seatrial")
     try:
-        os.posix_fallocate(handle, 0, 1)
+        os.posix_fallocate(fd, 0, 1)
         return True
     except OSError:
         return False
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 def undo_ballast(record: Mapping[str, Any]) -> str | None:
@@ -138,17 +139,17 @@ def undo_ballast(record: Mapping[str, Any]) -> str | None:
 
 def _allocate_all(path: str) -> str | None:
     """Allocate all free blocks to the file, halving the chunk size after each ENOSPC."""
-    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     try:
-        at = os.fstatvfs(handle)
-        piece = max(at.f_bfree, 1) * at.f_frsize
-        while piece >= at.f_frsize:
+        stats = os.fstatvfs(fd)
+        chunk_size = max(stats.f_bfree, 1) * stats.f_frsize
+        while chunk_size >= stats.f_frsize:
             try:
-                os.posix_fallocate(handle, os.fstat(handle).st_size, piece)
+                os.posix_fallocate(fd, os.fstat(fd).st_size, chunk_size)
             except OSError as problem:
                 if problem.errno != errno.ENOSPC:
                     return f"{path}: {problem.strerror}"
-                piece //= 2
+                chunk_size //= 2
         return None
     finally:
-        os.close(handle)
+        os.close(fd)

@@ -21,17 +21,17 @@ _READ, _WRITE = "blkio.throttle.read_bps_device", "blkio.throttle.write_bps_devi
 
 def device_of(folder: str) -> str:
     """Return ``major:minor`` of the whole disk that holds a folder. Raises CgroupError if none does."""
-    number = os.stat(folder).st_dev
-    path = f"/sys/dev/block/{os.major(number)}:{os.minor(number)}"
+    device_number = os.stat(folder).st_dev
+    path = f"/sys/dev/block/{os.major(device_number)}:{os.minor(device_number)}"
     if not os.path.isdir(path):
-        kind = mounted_at(folder)
+        file_system = mounted_at(folder)
         raise CgroupError(
-            f"the data folder {folder} is on {kind or 'a file system'} without a block device, so it cannot "
+            f"the data folder {folder} is on {file_system or 'a file system'} without a block device, so it cannot "
             "be throttled; put it on a disk (or an image on a loop device)"
         )
     if os.path.exists(path + "/partition"):
         return read(os.path.realpath(path) + "/../dev")
-    return f"{os.major(number)}:{os.minor(number)}"
+    return f"{os.major(device_number)}:{os.minor(device_number)}"
 
 
 def mounted_at(folder: str) -> str | None:
@@ -39,9 +39,10 @@ def mounted_at(folder: str) -> str | None:
     file_system = None
     with open("/proc/self/mountinfo") as file:
         for line in file:
-            words = line.split()
-            if words[4].encode().decode("unicode_escape") == os.path.realpath(folder):
-                file_system = words[words.index("-") + 1]
+            fields = line.split()
+            # Field 4 is the escaped mount point, and the type follows the "-". The last mount wins.
+            if fields[4].encode().decode("unicode_escape") == os.path.realpath(folder):
+                file_system = fields[fields.index("-") + 1]
     return file_system
 
 
@@ -97,5 +98,6 @@ def writes_through(folder: str) -> bool:
     """Return whether the folder is mounted with ``sync``."""
     with open("/proc/self/mountinfo") as file:
         rows = [line.split() for line in file]
-    at = [r for r in rows if r[4].encode().decode("unicode_escape") == os.path.realpath(folder)]
-    return bool(at) and "sync" in at[-1][-1].split(",")
+    # Field 4 is the escaped mount point, and the last field holds the superblock options.
+    mounts = [row for row in rows if row[4].encode().decode("unicode_escape") == os.path.realpath(folder)]
+    return bool(mounts) and "sync" in mounts[-1][-1].split(",")

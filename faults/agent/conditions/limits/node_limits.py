@@ -29,9 +29,9 @@ RESOURCES = {"cpu": (CPU, ACCOUNT), "memory": (MEMORY,), "disk_bytes_s": (IO,)}
 """The limits that cgroups enforce, with the controllers that each needs."""
 NO_LIMITS: Mapping[str, Any] = {"cpu_limit": None, "memory_limit": None, "disk_limit": None}
 """The value of ``NodeLimits.limits`` for a node without limits."""
-_PERIOD_US, _LONG_PERIOD_US, _LEAST_QUOTA_US = 100_000, 1_000_000, 1000
+_PERIOD_US, _LONG_PERIOD_US, _MIN_QUOTA_US = 100_000, 1_000_000, 1000
 _PAGE = os.sysconf("SC_PAGE_SIZE")
-_LEAST_MEMORY = 16 * _PAGE
+_MIN_MEMORY = 16 * _PAGE
 _UNLIMITED = 1 << 60
 """Cgroup v1 reports unlimited memory as at least this many bytes."""
 _NO_LIMIT = {
@@ -55,15 +55,15 @@ class NodeLimits:
         """The cgroups by their hierarchy's mount point."""
         self._leaving: list[Cgroup] = []
         self._owner = owner
-        self._trees = trees
+        self._hierarchies = trees
         self._undo = undo
-        self._data = data
-        self._records: dict[str, int] = {}
-        self._set: dict[str, dict[str, str]] = {}
-        self._known: set[tuple[int, int]] = set()
-        self._before: dict[tuple[int, int], int] = {}
+        self._data_folder = data
+        self._undo_records: dict[str, int] = {}
+        self._written_values: dict[str, dict[str, str]] = {}
+        self._known_processes: set[tuple[int, int]] = set()
+        self._memory_at_join: dict[tuple[int, int], int] = {}
         """(pid, start time) → bytes in use when it joined, which stay charged to its old cgroup."""
-        self._ended: set[tuple[int, int]] = set()
+        self._killed: set[tuple[int, int]] = set()
         """Processes that were killed for exceeding the memory limit and are still exiting."""
         self._misplaced_pids: list[int] = []
         self._device: str | None = None
@@ -76,8 +76,8 @@ class NodeLimits:
 
     def group(self, controller: str) -> Cgroup | None:
         """Return the node's cgroup in the controller's hierarchy, or None."""
-        tree = with_controller(self._trees, controller)
-        return self._groups.get(tree.mount) if tree else None
+        hierarchy = with_controller(self._hierarchies, controller)
+        return self._groups.get(hierarchy.mount) if hierarchy else None
 
     # --- applying limits
 
@@ -92,30 +92,32 @@ class NodeLimits:
         bounded = size is not None and size < _UNLIMITED
         return {
             "cpu_limit": _cpu_quota(cpu.folder) if cpu else None,
-            "memory_limit": (size or 0) + sum(self._before.values()) if bounded else None,
+            "memory_limit": (size or 0) + sum(self._memory_at_join.values()) if bounded else None,
             "disk_limit": disk_throttle.speed_of(disk, self._device) if disk and self._device else None,
         }
 
     def hold(self, wanted: Mapping[str, Any], pids: Pids) -> list[str]:
         """Apply these limits, lift all others, and return any errors."""
         problems = []
-        before, self.wanted = self.wanted, wanted
+        previous, self.wanted = self.wanted, wanted
         for resource in RESOURCES:
             try:
-                if resource in wanted and (resource not in before or wanted[resource] != before[resource]):
+                if resource in wanted and (
+                    resource not in previous or wanted[resource] != previous[resource]
+                ):
                     self._limit(resource, pids)
-                elif resource in before and resource not in wanted:
+                elif resource in previous and resource not in wanted:
                     self._lift(resource)
             except (CgroupError, OSError) as problem:
                 problems.append(f"{self.name}: {problem}")
-        needed = {
-            t.mount
-            for w in RESOURCES
-            if w in wanted
-            for c in RESOURCES[w]
-            if (t := with_controller(self._trees, c))
+        needed_mounts = {
+            hierarchy.mount
+            for limited in RESOURCES
+            if limited in wanted
+            for controller in RESOURCES[limited]
+            if (hierarchy := with_controller(self._hierarchies, controller))
         }
-        for mount in [m for m in self._groups if m not in needed]:
+        for mount in [joined for joined in self._groups if joined not in needed_mounts]:
             self._leaving.append(self._groups.pop(mount))
         return problems
 
@@ -125,141 +127,180 @@ class NodeLimits:
         Returns messages for whatever is still pending. Call again until the list is empty.
         """
         problems = [
-            f"{self.name}: process {pid} uses more memory than the limit allows" for pid in self._ending()
+            f"{self.name}: process {pid} uses more memory than the limit allows"
+            for pid in self._exiting_victims()
         ]
         if not problems and "memory" in self.wanted and self.group(MEMORY):
             try:
-                self._put_memory(int(self.wanted["memory"]))
+                self._write_memory_limit(int(self.wanted["memory"]))
             except CgroupError as problem:
                 problems.append(f"{self.name}: {problem}")
         for group in list(self._leaving):
-            why = group.leave()
-            if why is None:
+            error = group.leave()
+            if error is None:
                 self._leaving.remove(group)
-                self._undo.done(self._records.pop(group.tree.mount, 0))
+                self._undo.done(self._undo_records.pop(group.tree.mount, 0))
             else:
-                problems.append(f"{self.name}: {why}")
+                problems.append(f"{self.name}: {error}")
         return problems
 
     def _limit(self, resource: str, pids: Pids) -> None:
+        """Move the node's processes into the cgroups that a resource needs, and set its limit."""
         if not pids() and not self._groups:
             return  # the limits are applied when the node starts
         for controller in RESOURCES[resource]:
-            tree = with_controller(self._trees, controller)
-            if tree is None and controller != ACCOUNT:
+            hierarchy = with_controller(self._hierarchies, controller)
+            if hierarchy is None and controller != ACCOUNT:
                 raise CgroupError(f"this machine has no cgroup controller {controller}")
-            if tree is not None:
-                self._join(tree, pids)
+            if hierarchy is not None:
+                self._join(hierarchy, pids)
                 if controller != ACCOUNT:
-                    self._groups[tree.mount].enable(controller)
+                    self._groups[hierarchy.mount].enable(controller)
         if resource == "memory":
             self._kill_over_limit(pids())
-        self._put(resource)
+        self._write_limit(resource)
 
-    def _join(self, tree: Hierarchy, pids: Pids) -> None:
-        if tree.mount in self._groups:
+    def _join(self, hierarchy: Hierarchy, pids: Pids) -> None:
+        """Move the node's processes into its cgroup in this hierarchy, reusing one that awaits removal."""
+        if hierarchy.mount in self._groups:
             return
-        previous = next((g for g in self._leaving if g.tree == tree), None)
+        previous = next((cgroup for cgroup in self._leaving if cgroup.tree == hierarchy), None)
         if previous:
             self._leaving.remove(previous)
-        self._groups[tree.mount] = previous or self._made(tree, pids())
-        self._enter(self._groups[tree.mount], pids)
+        self._groups[hierarchy.mount] = previous or self._create_cgroup(hierarchy, pids())
+        self._enter(self._groups[hierarchy.mount], pids)
 
-    def _made(self, tree: Hierarchy, pids: list[int]) -> Cgroup:
-        def note(record: Mapping[str, Any]) -> None:
-            former = self._records.get(tree.mount, 0)
+    def _create_cgroup(self, hierarchy: Hierarchy, pids: list[int]) -> Cgroup:
+        """Create the node's cgroup in a hierarchy, with an undo record, and move these processes into it."""
+
+        def replace_undo_record(record: Mapping[str, Any]) -> None:
+            previous_record = self._undo_records.get(hierarchy.mount, 0)
             try:
-                self._records[tree.mount] = self._undo.record_undo("group", node=self.name, **record)
+                self._undo_records[hierarchy.mount] = self._undo.record_undo(
+                    "group", node=self.name, **record
+                )
             except OSError as problem:
                 raise CgroupError(
                     f"the undo record of a cgroup cannot be written: {problem.strerror}"
                 ) from None
-            self._undo.done(former)
+            self._undo.done(previous_record)
 
         memory_by_pid = {pid: memory_of(pid) for pid in pids}
-        group = Cgroup(tree, self._owner, self.name, pids, note)
-        if MEMORY in tree.controllers:
-            self._before |= {(pid, start_ticks(pid)): size for pid, size in memory_by_pid.items()}
+        group = Cgroup(hierarchy, self._owner, self.name, pids, replace_undo_record)
+        if MEMORY in hierarchy.controllers:
+            self._memory_at_join |= {(pid, start_ticks(pid)): size for pid, size in memory_by_pid.items()}
         return group
 
     def _enter(self, group: Cgroup, pids: Pids) -> None:
-        for pid in group.enter(lambda: [p for p in pids() if p not in self._misplaced_pids]):
+        """Move the node's new processes into a cgroup, and record the memory that they already use."""
+        for pid in group.enter(
+            lambda: [candidate for candidate in pids() if candidate not in self._misplaced_pids]
+        ):
             if MEMORY in group.tree.controllers:
-                self._before[pid, start_ticks(pid)] = memory_of(pid)
-        self._known = {(pid, start_ticks(pid)) for pid in pids()}
+                self._memory_at_join[pid, start_ticks(pid)] = memory_of(pid)
+        self._known_processes = {(pid, start_ticks(pid)) for pid in pids()}
 
-    def _put(self, resource: str) -> None:
+    def _write_limit(self, resource: str) -> None:
+        """Write the desired limit of one resource to the node's cgroup."""
         if resource == "cpu":
-            self._put_cpu(float(self.wanted["cpu"]))
+            self._write_cpu_limit(float(self.wanted["cpu"]))
         elif resource == "memory":
-            self._put_memory(int(self.wanted["memory"]))
+            self._write_memory_limit(int(self.wanted["memory"]))
         else:
-            self._put_speed(int(self.wanted["disk_bytes_s"]))
+            self._write_disk_limit(int(self.wanted["disk_bytes_s"]))
 
-    def _put_cpu(self, share: float) -> None:
+    def _write_cpu_limit(self, cores: float) -> None:
+        """Set the CPU quota to ``cores``, or to the quota of an original cgroup if that is lower."""
         group = self.group(CPU)
         assert group
-        share = min([share, *(s for f in group.original_cgroups() if (s := _cpu_quota(f)) is not None)])
-        period = _PERIOD_US if share * _PERIOD_US >= _LEAST_QUOTA_US else _LONG_PERIOD_US
-        quota = max(_LEAST_QUOTA_US, int(share * period))
+        cores = min(
+            [
+                cores,
+                *(
+                    original_quota
+                    for folder in group.original_cgroups()
+                    if (original_quota := _cpu_quota(folder)) is not None
+                ),
+            ]
+        )
+        period = _PERIOD_US if cores * _PERIOD_US >= _MIN_QUOTA_US else _LONG_PERIOD_US
+        quota = max(_MIN_QUOTA_US, int(cores * period))
         if group.tree.version == 2:
             self._write("cpu", group, {"cpu.max": f"{quota} {period}"})
         else:
             self._write("cpu", group, {"cpu.cfs_period_us": str(period), "cpu.cfs_quota_us": str(quota)})
 
-    def _ending(self) -> list[int]:
+    def _exiting_victims(self) -> list[int]:
         """Return the pids that were killed for exceeding the limit but have not yet freed memory."""
-        self._ended = {one for one in self._ended if start_ticks(one[0]) == one[1] and memory_of(one[0])}
-        return [pid for pid, _ in self._ended]
+        self._killed = {
+            (pid, started) for pid, started in self._killed if start_ticks(pid) == started and memory_of(pid)
+        }
+        return [pid for pid, _ in self._killed]
 
     def _kill_over_limit(self, pids: list[int]) -> None:
         """Emulate the OOM killer: SIGKILL the largest processes until the rest fit the limit."""
         for pid in choose_victims(pids, int(self.wanted["memory"])):
-            one = (pid, start_ticks(pid))
-            self._ended.add(one)
-            self._before.pop(one, None)
+            process = (pid, start_ticks(pid))
+            self._killed.add(process)
+            self._memory_at_join.pop(process, None)
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
 
-    def _put_memory(self, size: int) -> None:
+    def _write_memory_limit(self, size: int) -> None:
         """Set the memory limit, minus the memory still charged to the processes' old cgroups."""
         group = self.group(MEMORY)
         assert group
-        if self._ending():
+        if self._exiting_victims():
             return  # cgroup v1 rejects a limit below the current usage
-        new = group.tree.version == 2
-        file, swap = _MEMORY_FILES[group.tree.version]
-        size = min([size, *(s for f in group.original_cgroups() if (s := _memory_limit(f)) is not None)])
-        self._before = {key: held for key, held in self._before.items() if start_ticks(key[0]) == key[1]}
-        left = str(max(_LEAST_MEMORY, size - sum(self._before.values())) // _PAGE * _PAGE)
-        if self._set.get("memory", {}).get(file) == left:
+        is_v2 = group.tree.version == 2
+        limit_file, swap_file = _MEMORY_FILES[group.tree.version]
+        size = min(
+            [
+                size,
+                *(
+                    original_limit
+                    for folder in group.original_cgroups()
+                    if (original_limit := _memory_limit(folder)) is not None
+                ),
+            ]
+        )
+        self._memory_at_join = {
+            process: used_bytes
+            for process, used_bytes in self._memory_at_join.items()
+            if start_ticks(process[0]) == process[1]
+        }
+        remaining_limit = str(max(_MIN_MEMORY, size - sum(self._memory_at_join.values())) // _PAGE * _PAGE)
+        if self._written_values.get("memory", {}).get(limit_file) == remaining_limit:
             return
-        if not new and group.get(swap):
+        if not is_v2 and group.get(swap_file):
             # memsw may never be below the memory limit, so write it both before and after that limit.
             with contextlib.suppress(CgroupError):
-                group.put(swap, left)
-        values = {file: left}
-        if group.get(swap):
-            values[swap] = "0" if new else left
+                group.put(swap_file, remaining_limit)
+        values = {limit_file: remaining_limit}
+        if group.get(swap_file):
+            values[swap_file] = "0" if is_v2 else remaining_limit
         self._write("memory", group, values)
 
-    def _put_speed(self, bytes_s: int) -> None:
+    def _write_disk_limit(self, bytes_s: int) -> None:
+        """Throttle the data folder's disk to ``bytes_s``, and remount it with ``sync`` if necessary."""
         group = self.group(IO)
         assert group
-        assert self._data
-        self._device = disk_throttle.device_of(self._data)
-        if not self._write_through_record and not disk_throttle.writes_through(self._data):
-            disk_throttle.require_mount_point(self._data)
+        assert self._data_folder
+        self._device = disk_throttle.device_of(self._data_folder)
+        if not self._write_through_record and not disk_throttle.writes_through(self._data_folder):
+            disk_throttle.require_mount_point(self._data_folder)
+            # -1 marks the folder as remounted when the undo log returns no record number.
             self._write_through_record = (
-                self._undo.record_undo("through", node=self.name, path=self._data) or -1
+                self._undo.record_undo("through", node=self.name, path=self._data_folder) or -1
             )
-            disk_throttle.write_through(self._data, True)
+            disk_throttle.write_through(self._data_folder, True)
         disk_throttle.set_bandwidth(group, self._device, bytes_s)
 
-    def _write(self, what: str, group: Cgroup, values: Mapping[str, str]) -> None:
+    def _write(self, resource: str, group: Cgroup, values: Mapping[str, str]) -> None:
+        """Write a resource's control files, and remember the values so that drift can be detected."""
         for file, value in values.items():
             group.put(file, value)
-        self._set[what] = dict(values)
+        self._written_values[resource] = dict(values)
 
     # --- maintenance
 
@@ -275,23 +316,27 @@ class NodeLimits:
                     if resource in self.wanted:
                         self._limit(resource, pids)
             self._misplaced_pids = []
-            known = self._known  # snapshot: entering the first cgroup updates self._known
+            known = self._known_processes  # a snapshot, because entering a cgroup replaces this set
             for group in self._groups.values():
-                outside = [p for p in members if group.tree.group_of(p) not in (None, group.folder)]
-                self._misplaced_pids += [p for p in outside if (p, start_ticks(p)) in known]
+                outside = [
+                    member for member in members if group.tree.group_of(member) not in (None, group.folder)
+                ]
+                self._misplaced_pids += [
+                    member for member in outside if (member, start_ticks(member)) in known
+                ]
                 if set(outside) - set(self._misplaced_pids):
                     self._enter(group, pids)
-            self._known = {(pid, start_ticks(pid)) for pid in members}
+            self._known_processes = {(pid, start_ticks(pid)) for pid in members}
             if "memory" in self.wanted and self.group(MEMORY):
                 self._kill_over_limit(members)
-                self._put_memory(int(self.wanted["memory"]))
+                self._write_memory_limit(int(self.wanted["memory"]))
         except (CgroupError, OSError) as problem:
             return [f"{self.name}: {problem}"]
         return []
 
     def missing(self) -> str | None:
         """Describe a setting that was changed or removed externally, or return None."""
-        for resource, values in self._set.items():
+        for resource, values in self._written_values.items():
             group = self.group(RESOURCES[resource][0])
             for file, value in values.items():
                 if (actual := group.get(file) if group else "") != value:
@@ -301,24 +346,29 @@ class NodeLimits:
         io = self.group(IO)
         if self._device and not (io and disk_throttle.is_throttled(io, self._device)):
             return f"the bandwidth limit on device {self._device} is gone"
-        if self._write_through_record and self._data and not disk_throttle.writes_through(self._data):
-            return f"{self._data} is no longer mounted with 'sync'"
+        if (
+            self._write_through_record
+            and self._data_folder
+            and not disk_throttle.writes_through(self._data_folder)
+        ):
+            return f"{self._data_folder} is no longer mounted with 'sync'"
         return None
 
     # --- lifting limits
 
     def _lift(self, resource: str) -> None:
+        """Remove the limit on one resource. The processes stay in the cgroup."""
         group = self.group(RESOURCES[resource][0])
-        self._set.pop(resource, None)
+        self._written_values.pop(resource, None)
         if resource == "memory":
-            self._before.clear()
+            self._memory_at_join.clear()
         if resource == "disk_bytes_s":
             device, self._device = self._device, None
             write_through_record, self._write_through_record = self._write_through_record, 0
             if group and device:
                 disk_throttle.set_bandwidth(group, device, None)
-            if write_through_record and self._data:
-                disk_throttle.write_through(self._data, False)
+            if write_through_record and self._data_folder:
+                disk_throttle.write_through(self._data_folder, False)
                 self._undo.done(max(write_through_record, 0))
         elif group:
             for file, value in _NO_LIMIT[group.tree.version, resource].items():
@@ -334,8 +384,8 @@ _MEMORY_FILES = {
 
 def _cpu_quota(folder: str) -> float | None:
     """Read the CPU quota of a v1 or v2 cgroup, in cores; None if unlimited."""
-    old = [read(f"{folder}/cpu.cfs_quota_us"), read(f"{folder}/cpu.cfs_period_us")]
-    quota, period = read(f"{folder}/cpu.max").split() or old
+    v1_values = [read(f"{folder}/cpu.cfs_quota_us"), read(f"{folder}/cpu.cfs_period_us")]
+    quota, period = read(f"{folder}/cpu.max").split() or v1_values
     return int(quota) / int(period) if quota.isdecimal() and period.isdecimal() else None
 
 

@@ -16,8 +16,12 @@ SLACK = 1.05
 
 def memory_of(pid: int) -> int:
     """Return a process's anonymous and shmem memory in bytes, as proportional set size (PSS)."""
-    rollup = _table(f"/proc/{pid}/smaps_rollup")
-    return sum(rollup.get(n, 0) for n in ("Pss_Anon", "Pss_Shmem")) if rollup else _memory_upper_bound(pid)
+    rollup = _read_sizes(f"/proc/{pid}/smaps_rollup")
+    return (
+        sum(rollup.get(field, 0) for field in ("Pss_Anon", "Pss_Shmem"))
+        if rollup
+        else _memory_upper_bound(pid)
+    )
 
 
 def choose_victims(pids: Iterable[int], size: int) -> list[int]:
@@ -26,22 +30,22 @@ def choose_victims(pids: Iterable[int], size: int) -> list[int]:
     if sum(map(_memory_upper_bound, pids)) <= size * SLACK:  # RSS is cheaper to read than PSS
         return []
     memory_by_pid = {pid: memory_of(pid) for pid in pids}
-    ended: list[int] = []
+    victims: list[int] = []
     for pid in sorted(memory_by_pid, key=lambda p: memory_by_pid[p], reverse=True):
         if sum(memory_by_pid.values()) <= size * SLACK:
             break
         del memory_by_pid[pid]
-        ended.append(pid)
-    return ended
+        victims.append(pid)
+    return victims
 
 
 def _memory_upper_bound(pid: int) -> int:
     """Return an upper bound for ``memory_of`` that counts shared pages in full (RSS)."""
-    status = _table(f"/proc/{pid}/status")
+    status = _read_sizes(f"/proc/{pid}/status")
     return status.get("RssAnon", 0) + status.get("RssShmem", 0)
 
 
-def _table(path: str) -> dict[str, int]:
+def _read_sizes(path: str) -> dict[str, int]:
     """Parse a file of ``Name: 12 kB`` lines into sizes in bytes."""
-    words = (line.split() for line in read(path).splitlines())
-    return {w[0].rstrip(":"): int(w[1]) << 10 for w in words if len(w) == 3 and w[2] == "kB"}
+    rows = (line.split() for line in read(path).splitlines())
+    return {row[0].rstrip(":"): int(row[1]) << 10 for row in rows if len(row) == 3 and row[2] == "kB"}

@@ -21,7 +21,7 @@ from faults.agent.node_state import Node
 from faults.agent.processes.reconciler import Nodes
 
 _TRIES = 3
-_TICKS = os.sysconf("SC_CLK_TCK")
+_TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 class Usage:
@@ -42,62 +42,71 @@ class Usage:
         keep changing, its ``disk`` result is None.
         """
         result: dict[str, Any] = {}
-        left = dict.fromkeys(names, _TRIES)
+        tries_left = dict.fromkeys(names, _TRIES)
 
-        def written(name: str, before: Mapping[str, Any] | None, disk: dict[str, Any] | None) -> None:
-            same = before == self._limits.wanted(name)
-            left[name] -= 1
-            if not same and left[name]:
-                one(name, self._pids([name])[name])
+        def on_probe_done(
+            name: str, limits_at_start: Mapping[str, Any] | None, disk: dict[str, Any] | None
+        ) -> None:
+            limits_unchanged = limits_at_start == self._limits.wanted(name)
+            tries_left[name] -= 1
+            if not limits_unchanged and tries_left[name]:
+                measure_node(name, self._pids([name])[name])
                 return
-            result[name]["disk"] = disk if same else None
-            del left[name]
-            if not left:
+            result[name]["disk"] = disk if limits_unchanged else None
+            del tries_left[name]
+            if not tries_left:
                 answer(result)
 
-        def one(name: str, pids: list[int]) -> None:
-            result[name] = self._read(name, pids)
-            self._write(
-                self._nodes[name], speeds.get(name), partial(written, name, self._limits.wanted(name))
+        def measure_node(name: str, pids: list[int]) -> None:
+            result[name] = self._read_usage(name, pids)
+            self._probe_disk(
+                self._nodes[name], speeds.get(name), partial(on_probe_done, name, self._limits.wanted(name))
             )
 
         for name, pids in self._pids(names).items():
-            one(name, pids)
+            measure_node(name, pids)
         if not names:
             answer(result)
 
     def _pids(self, names: list[str]) -> dict[str, list[int]]:
         members = self._nodes.members(self._nodes[n] for n in names)
-        return {name: [m.pid for m in members[name]] for name in names}
+        return {name: [member.pid for member in members[name]] for name in names}
 
-    def _read(self, name: str, pids: list[int]) -> dict[str, Any]:
+    def _read_usage(self, name: str, pids: list[int]) -> dict[str, Any]:
+        """Return a node's current CPU and memory use, with its limits."""
         limits = self._limits.node_limits(name)
-        cpu, memory = (limits.group(c) if limits else None for c in (CPU, MEMORY))
+        cpu_cgroup, memory_cgroup = (
+            limits.group(controller) if limits else None for controller in (CPU, MEMORY)
+        )
         cpuacct = limits.group(ACCOUNT) if limits else None
         return {
             "at": round(now(), 6),
-            **_cpu(cpu, cpuacct, pids),
+            **_cpu_usage(cpu_cgroup, cpuacct, pids),
             "memory": sum(memory_of(pid) for pid in pids),
-            **_memory(memory),
+            **_memory_usage(memory_cgroup),
             **(limits.limits() if limits else NO_LIMITS),
         }
 
-    def _write(self, node: Node, speed: int | None, done: Callable[[dict[str, Any] | None], None]) -> None:
+    def _probe_disk(
+        self, node: Node, speed: int | None, done: Callable[[dict[str, Any] | None], None]
+    ) -> None:
+        """Start a test write to the node's data folder. ``done`` receives None if it has no such folder."""
         folder = node.spec.data
         if folder is None:
             done(None)
             return
-        starved = self._limits.node_limits(node.name)
-        WriteProbe(self._loop, folder, starved.group(IO) if starved else None, speed, done)
+        limits = self._limits.node_limits(node.name)
+        WriteProbe(self._loop, folder, limits.group(IO) if limits else None, speed, done)
 
 
-def _cpu(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[str, Any]:
+def _cpu_usage(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[str, Any]:
     """Return the CPU seconds used and the cgroup's throttling statistics."""
     throttled_s = periods = None
     used_s = None
     if group:
         stat = table(f"{group.folder}/cpu.stat")
         periods = stat.get("nr_periods")
+        # Cgroup v2 reports microseconds (``_usec``), and v1 nanoseconds.
         throttled_s = stat["throttled_usec"] / 1e6 if "throttled_usec" in stat else None
         throttled_s = stat["throttled_time"] / 1e9 if "throttled_time" in stat else throttled_s
         used_s = stat["usage_usec"] / 1e6 if "usage_usec" in stat else None
@@ -105,11 +114,11 @@ def _cpu(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[
         used_s = int(cpuacct.get("cpuacct.usage")) / 1e9
     source = "processes" if used_s is None else "group"
     if used_s is None:
-        used_s = sum(_time_of(pid) for pid in pids)
+        used_s = sum(_cpu_time_of(pid) for pid in pids)
     return {"cpu_s": used_s, "cpu_of": source, "cpu_throttled_s": throttled_s, "cpu_periods": periods}
 
 
-def _memory(group: Cgroup | None) -> dict[str, Any]:
+def _memory_usage(group: Cgroup | None) -> dict[str, Any]:
     """Return the cgroup's peak memory use and its count of limit hits and OOM events."""
     peak: str = ""
     failures = None
@@ -125,11 +134,11 @@ def _memory(group: Cgroup | None) -> dict[str, Any]:
     return {"memory_peak": int(peak) if peak else None, "memory_failures": failures}
 
 
-def _time_of(pid: int) -> float:
+def _cpu_time_of(pid: int) -> float:
     """Return the CPU time of a process, in seconds."""
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
             fields = file.read(1024).rpartition(b")")[2].split()
     except OSError:
         return 0.0
-    return (int(fields[11]) + int(fields[12])) / _TICKS
+    return (int(fields[11]) + int(fields[12])) / _TICKS_PER_S  # utime + stime

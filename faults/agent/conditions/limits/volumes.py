@@ -21,9 +21,9 @@ from faults.agent.kernel.syscalls import MS_BIND, MS_NODEV, MS_NOSUID, mount, sy
 
 _LOOP_CONFIGURE, _LOOP_GET_FREE = 0x4C0A, 0x4C82
 _AUTOCLEAR = 4
-_CONFIG = struct.Struct("=II 5Q 4I 64s 64s 32s 2Q 8Q")
+_LOOP_CONFIG = struct.Struct("=II 5Q 4I 64s 64s 32s 2Q 8Q")
 _TRIES = 20
-_LEAST = 1 << 20
+_MIN_BYTES = 1 << 20
 _EXT4_OPTIONS = "commit=600,noauto_da_alloc,noinit_itable"
 """Keep ext4 from flushing early what a program has not synced."""
 _DATA = "data"
@@ -31,14 +31,14 @@ SYNCED_CANARY, CANARY_TEXT = "synced", b"seatrial canary\n"
 
 
 class Volume:
-    """A mounted data folder. ``on`` is ``tmpfs`` or ``ext4``."""
+    """A mounted data folder. ``on`` is ``ext4`` (on a loop device) if ``slow``, otherwise ``tmpfs``."""
 
     def __init__(self, name: str, folder: str, size: int, slow: bool) -> None:
         self.folder = folder
         self.size = size
         self.on = "ext4" if slow else "tmpfs"
         os.makedirs(folder, exist_ok=True)
-        self._beneath = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+        self._hidden_folder_fd = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         self.device = _loop_device(name, folder, size) if slow else None
         """The descriptor of the loop device. While it is open, the device cannot be reassigned."""
         if slow:
@@ -48,13 +48,13 @@ class Volume:
                 canary.write(CANARY_TEXT)
                 os.fsync(canary.fileno())
             self.mount_data()
-            os.chmod(folder, os.stat(self._beneath).st_mode & 0o7777)
+            os.chmod(folder, os.stat(self._hidden_folder_fd).st_mode & 0o7777)
         else:
-            mode = f"mode={os.stat(self._beneath).st_mode & 0o7777:o}"
-            mount("seatrial", folder, "tmpfs", MS_NOSUID | MS_NODEV, f"size={size},{mode}")
+            mode_option = f"mode={os.stat(self._hidden_folder_fd).st_mode & 0o7777:o}"
+            mount("seatrial", folder, "tmpfs", MS_NOSUID | MS_NODEV, f"size={size},{mode_option}")
             # A tmpfs cannot be shrunk to size 0, so keep one block in use.
-            self._something = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
-            os.write(self._something, b"1")
+            self._placeholder_fd = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+            os.write(self._placeholder_fd, b"1")
         copy(self.beneath, folder)
 
     def mount_root(self) -> None:
@@ -68,11 +68,11 @@ class Volume:
     @property
     def beneath(self) -> str:
         """The folder that the mount hides, as a path of this process."""
-        return f"/proc/self/fd/{self._beneath}"
+        return f"/proc/self/fd/{self._hidden_folder_fd}"
 
     def keep(self) -> None:
         """Replace the hidden folder's contents with those of the volume. Raises OSError."""
-        if os.stat(self.folder).st_dev == os.stat(self._beneath).st_dev:
+        if os.stat(self.folder).st_dev == os.stat(self._hidden_folder_fd).st_dev:
             raise OSError(errno.ENODEV, "the volume is not mounted")
         wipe(f"{self.beneath}/.")
         copy(self.folder, self.beneath)
@@ -82,28 +82,28 @@ class Volumes:
     """The temporary file systems mounted over local nodes' data folders, by node name."""
 
     def __init__(self) -> None:
-        self._all: dict[str, Volume] = {}
+        self._by_name: dict[str, Volume] = {}
 
     def __getitem__(self, name: str) -> Volume:
-        return self._all[name]
+        return self._by_name[name]
 
     def __contains__(self, name: object) -> bool:
-        return name in self._all
+        return name in self._by_name
 
     def mount(self, name: str, data: str | None, disk: Mapping[str, Any] | None) -> None:
         """Mount the volume that a node's ``disk`` specifies, if not yet mounted. Raises OSError."""
-        if disk is not None and data is not None and name not in self._all:
-            self._all[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
+        if disk is not None and data is not None and name not in self._by_name:
+            self._by_name[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
 
     def sync(self, name: str) -> None:
         """Make the agent's own changes to a node's volume, if any, survive a power loss. Raises OSError."""
-        if name in self._all:
-            syncfs(self._all[name].folder)
+        if name in self._by_name:
+            syncfs(self._by_name[name].folder)
 
     def keep(self) -> list[str]:
         """Copy the contents of all volumes to the folders that they hide; return any errors."""
         problems = []
-        for name, volume in self._all.items():
+        for name, volume in self._by_name.items():
             try:
                 volume.keep()
             except OSError as problem:
@@ -118,65 +118,68 @@ def read_disk(raw: Any) -> dict[str, Any] | None:
     if raw is None:
         return None
     size = raw.get("bytes") if isinstance(raw, dict) else None
-    if not isinstance(size, int) or size < _LEAST:
-        raise ValueError(f"a disk needs 'bytes' of at least {_LEAST}, not {raw!r}")
+    if not isinstance(size, int) or size < _MIN_BYTES:
+        raise ValueError(f"a disk needs 'bytes' of at least {_MIN_BYTES}, not {raw!r}")
     return {"bytes": size, "slow": bool(raw.get("slow"))}
 
 
 def _loop_device(name: str, folder: str, size: int) -> int:
     """Attach a new ext4 image to a loop device and return its descriptor. Raises OSError."""
-    image = _image(os.path.dirname(folder))
+    image_fd = _create_image(os.path.dirname(folder))
     try:
-        os.ftruncate(image, size)
-        _format(image)
-        return _attach(image, name)
+        os.ftruncate(image_fd, size)
+        _format(image_fd)
+        return _attach(image_fd, name)
     finally:
-        os.close(image)
+        os.close(image_fd)
 
 
-def _image(folder: str) -> int:
+def _create_image(folder: str) -> int:
+    """Create an unlinked file for a disk image in a folder, and return its descriptor."""
     try:
         return os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600)
     except OSError:
         path = os.path.join(folder, f".image-{os.getpid()}")
-        handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         os.unlink(path)
-        return handle
+        return fd
 
 
-def _format(image: int) -> None:
+def _format(image_fd: int) -> None:
+    """Create an ext4 file system in the image. Raises OSError."""
     import subprocess  # imported lazily to speed up the agent's start
 
     # -FF: an earlier volume appears in the mount table under the same name, /proc/self/fd/N.
-    words = ["mkfs.ext4", "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image}"]
-    search = os.pathsep.join(["/usr/sbin", "/sbin", os.environ.get("PATH", os.defpath)])
+    argv = ["mkfs.ext4", "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image_fd}"]
+    search_path = os.pathsep.join(["/usr/sbin", "/sbin", os.environ.get("PATH", os.defpath)])
     try:
-        done = subprocess.run(
-            words, pass_fds=[image], env={"PATH": search}, capture_output=True, text=True, check=False
+        result = subprocess.run(
+            argv, pass_fds=[image_fd], env={"PATH": search_path}, capture_output=True, text=True, check=False
         )
     except FileNotFoundError:
         raise OSError(errno.ENOENT, "this disk fault needs mkfs.ext4 (package e2fsprogs)") from None
-    if done.returncode:
-        raise OSError(errno.EIO, f"mkfs.ext4: {done.stderr.strip()}")
+    if result.returncode:
+        raise OSError(errno.EIO, f"mkfs.ext4: {result.stderr.strip()}")
 
 
-def _attach(image: int, name: str) -> int:
+def _attach(image_fd: int, name: str) -> int:
     """Attach the image to a free loop device, which detaches when neither open nor mounted."""
-    control = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
+    control_fd = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
     try:
         for _ in range(_TRIES):
-            number = fcntl.ioctl(control, _LOOP_GET_FREE)
-            device = os.open(f"/dev/loop{number}", os.O_RDWR | os.O_CLOEXEC)
+            device_number = fcntl.ioctl(control_fd, _LOOP_GET_FREE)
+            device_fd = os.open(f"/dev/loop{device_number}", os.O_RDWR | os.O_CLOEXEC)
             try:
                 label = f"seatrial {name}".encode()[:63]
-                numbers = (0, 0, 0, 0, 0, 0, 0, 0, _AUTOCLEAR)
-                config = _CONFIG.pack(image, 0, *numbers, label, b"", b"", 0, 0, *(0,) * 8)
-                fcntl.ioctl(device, _LOOP_CONFIGURE, config)
-                return device
+                # struct loop_config: only the backing file, the flags and the file name are set.
+                loop_info = (0, 0, 0, 0, 0, 0, 0, 0, _AUTOCLEAR)
+                config = _LOOP_CONFIG.pack(image_fd, 0, *loop_info, label, b"", b"", 0, 0, *(0,) * 8)
+                fcntl.ioctl(device_fd, _LOOP_CONFIGURE, config)
+                return device_fd
             except OSError as problem:
-                os.close(device)
+                os.close(device_fd)
                 if problem.errno != errno.EBUSY:
                     raise
     finally:
-        os.close(control)
+        os.close(control_fd)
     raise OSError(errno.EBUSY, "no loop device is free")

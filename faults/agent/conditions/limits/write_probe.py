@@ -22,9 +22,9 @@ WITHIN_S = 4.0
 MOST = 32 << 20
 FASTEST = 128 << 20
 """Highest measurable limit in bytes/s. Above it, the 0.1 s burst hides the limit in ``MOST`` bytes."""
-_BLOCK, _TRY = 4 << 10, 16 << 10
-_FIRST = 4
-"""The first 1/_FIRST of the data uses up the burst allowance and is not timed."""
+_BLOCK, _WRITE_CHECK_BYTES = 4 << 10, 16 << 10
+_UNTIMED_DIVISOR = 4
+"""The first 1/_UNTIMED_DIVISOR of the data uses up the burst allowance and is not timed."""
 Done = Callable[[dict[str, Any]], None]
 """A callback that receives the result. Unknown values are None.
 
@@ -40,17 +40,19 @@ class WriteProbe:
     def __init__(self, loop: Loop, folder: str, group: Cgroup | None, speed: int | None, done: Done) -> None:
         self._loop = loop
         self._done = done
-        self._free = _free(folder)
-        self._first, self._rest, self._reason = _sizes(speed, self._free)
+        self._free_bytes = _free_bytes(folder)
+        self._untimed_bytes, self._timed_bytes, self._unmeasured_reason = _choose_sizes(
+            speed, self._free_bytes
+        )
         self._result_fd, write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-        self._began = now()
+        self._started_at = now()
         self._child = os.fork()
         if self._child == 0:
-            _write_and_report(folder, self._first, self._rest, group, write_fd)
+            _write_and_report(folder, self._untimed_bytes, self._timed_bytes, group, write_fd)
         os.close(write_fd)
         self._pidfd = syscalls.pidfd_open(self._child)
         self._timer: Timer | None = loop.after(WITHIN_S, self._on_timeout)
-        loop.when_readable(self._pidfd, self._ended)
+        loop.when_readable(self._pidfd, self._on_child_exit)
 
     def _on_timeout(self) -> None:
         """Handle a timeout: kill the child and report now, as it may stay blocked in the kernel."""
@@ -59,7 +61,8 @@ class WriteProbe:
             syscalls.pidfd_send_signal(self._pidfd, signal.SIGKILL)
         self._report(f"the test write took more than {WITHIN_S:g} s")
 
-    def _ended(self) -> None:
+    def _on_child_exit(self) -> None:
+        """Report the result unless a timeout has already done so, and reap the child."""
         if self._timer:
             self._timer.cancel()
             self._report("the process of the test write was killed")
@@ -68,69 +71,74 @@ class WriteProbe:
         os.close(self._result_fd)
         os.waitpid(self._child, 0)
 
-    def _report(self, unfinished: str) -> None:
-        """Report the child's timings. ``unfinished`` is the reason to give if they are incomplete."""
+    def _report(self, unfinished_reason: str) -> None:
+        """Report the child's timings. ``unfinished_reason`` is the reason to give if they are incomplete."""
         reports: list[dict[str, Any]] = []
         with contextlib.suppress(BlockingIOError):
             reports = [json.loads(line) for line in os.read(self._result_fd, 1 << 16).splitlines()]
+        # Up to three times: after the untimed part, after the timed write, and after its fsync.
         times = [float(report["at"]) for report in reports if report["why"] is None]
-        expected_count = 3 if self._rest else 1
+        expected_count = 3 if self._timed_bytes else 1
         error = next((str(report["why"]) for report in reports if report["why"]), None)
-        reason = error or (unfinished if len(times) < expected_count else self._reason)
+        reason = error or (unfinished_reason if len(times) < expected_count else self._unmeasured_reason)
         max_speed = None
-        if self._rest and not error and len(times) < 2 and self._timer is None:
-            size, since = (self._rest, times[0]) if times else (self._first, self._began)
+        # After a timeout, the write that has not returned still gives an upper bound on the speed.
+        if self._timed_bytes and not error and len(times) < 2 and self._timer is None:
+            size, since = (self._timed_bytes, times[0]) if times else (self._untimed_bytes, self._started_at)
             max_speed = _speed(size, since, now())
         self._done(
             {
-                "free": self._free,
+                "free": self._free_bytes,
                 "written": bool(times),
                 "why": reason,
-                "bytes_s": _speed(self._rest, times[0], times[2]) if len(times) == 3 else None,
-                "accepts_bytes_s": _speed(self._rest, times[0], times[1]) if len(times) > 1 else None,
+                "bytes_s": _speed(self._timed_bytes, times[0], times[2]) if len(times) == 3 else None,
+                "accepts_bytes_s": _speed(self._timed_bytes, times[0], times[1]) if len(times) > 1 else None,
                 "most_bytes_s": max_speed,
             }
         )
 
 
-def _sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:
+def _choose_sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:
     """Return the untimed bytes, the timed bytes, and the reason if ``speed`` cannot be measured."""
     if speed is None:
-        return _TRY, 0, None
+        return _WRITE_CHECK_BYTES, 0, None
     size = max(min(speed, MOST), 3 * _BLOCK)
     if speed > FASTEST:
-        return _TRY, 0, f"a disk speed above {FASTEST >> 20} MiB/s is not measured"
+        return _WRITE_CHECK_BYTES, 0, f"a disk speed above {FASTEST >> 20} MiB/s is not measured"
     if free is not None and size > free // 4:
         return (
             _BLOCK,
             0,
             f"too little free space to measure the disk speed: the test needs {size} of {free} bytes",
         )
-    first = max(size // _FIRST, _BLOCK)
-    return first, size - first, None
+    untimed_bytes = max(size // _UNTIMED_DIVISOR, _BLOCK)
+    return untimed_bytes, size - untimed_bytes, None
 
 
 def _speed(size: int, since: float, until: float) -> int:
+    """Return the rate in bytes/s at which ``size`` bytes were written, at least 1."""
     return max(1, round(size / max(until - since, 1e-6)))
 
 
-def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, result_fd: int) -> None:
+def _write_and_report(
+    folder: str, untimed_bytes: int, timed_bytes: int, group: Cgroup | None, result_fd: int
+) -> None:
     """Write the data; send a timestamp after the first fsync, the second write and its fsync."""
 
-    def report(why: str | None) -> None:
-        os.write(result_fd, json.dumps({"at": now(), "why": why}).encode() + b"\n")
+    def report(error: str | None) -> None:
+        os.write(result_fd, json.dumps({"at": now(), "why": error}).encode() + b"\n")
 
     try:
         if group:
             group.admit(os.getpid())
-        handle, parts = _open_anonymous(folder), (os.urandom(first), os.urandom(rest))
-        _write_all(handle, parts[0])
-        os.fsync(handle)
+        fd, parts = _open_anonymous(folder), (os.urandom(untimed_bytes), os.urandom(timed_bytes))
+        _write_all(fd, parts[0])
+        os.fsync(fd)
         report(None)
-        if rest:
-            _write_all(handle, parts[1])
+        if timed_bytes:
+            _write_all(fd, parts[1])
             report(None)
-            os.fsync(handle)
+            os.fsync(fd)
             report(None)
     except OSError as problem:
         report(problem.strerror or str(problem))
@@ -138,27 +146,29 @@ def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, 
         os._exit(0)
 
 
-def _write_all(handle: int, data: bytes) -> None:
-    left = memoryview(data)
-    while left:
-        left = left[os.write(handle, left) :]
+def _write_all(fd: int, data: bytes) -> None:
+    remaining = memoryview(data)
+    while remaining:
+        remaining = remaining[os.write(fd, remaining) :]
 
 
 def _open_anonymous(folder: str) -> int:
+    """Create an unlinked file in a folder, with O_TMPFILE if supported, and return its descriptor."""
     try:
         return os.open(folder, os.O_TMPFILE | os.O_WRONLY, 0o600)
     except OSError as problem:
         if problem.errno not in (errno.EOPNOTSUPP, errno.EISDIR):
             raise
     path = os.path.join(folder, f".seatrial-{os.getpid()}")
-    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     os.unlink(path)
-    return handle
+    return fd
 
 
-def _free(folder: str) -> int | None:
+def _free_bytes(folder: str) -> int | None:
+    """Return the available bytes of a folder's file system, or None if they cannot be read."""
     try:
-        at = os.statvfs(folder)
+        stats = os.statvfs(folder)
     except OSError:
         return None
-    return at.f_bavail * at.f_frsize
+    return stats.f_bavail * stats.f_frsize

@@ -41,7 +41,7 @@ _CHAIN, _QUEUE_CHAIN = "shape", "queue"
 _LAST_GROUP = 0x7FFF_0000
 _LOOPBACK = 1
 
-_Named = tuple[str, int]
+_SetRef = tuple[str, int]
 """A set's name and number."""
 
 Sets = dict[str, dict[bytes, bytes]]
@@ -69,14 +69,14 @@ class Rules:
 
     def __init__(self, spot: NetfilterHook) -> None:
         self._nft = nft.Nft()
-        self._spot = spot
+        self._hook = spot
         self._next_group = 1
         self._sets: Sets | None = None
         """The committed set contents, or None while no table is installed."""
         self._rules: list[bytes] = []
         self._generation = -1
-        self._alive_until = 0.0
-        self._late_since: float | None = None
+        self._lease_expiry = 0.0
+        self._expired_at: float | None = None
 
     @property
     def is_installed(self) -> bool:
@@ -85,7 +85,7 @@ class Rules:
 
     def conflict(self) -> str | None:
         """Return an error message if a foreign table of the same name exists, otherwise None."""
-        if self._sets is None and self._nft.has_table(TABLE, family=self._spot.family):
+        if self._sets is None and self._nft.has_table(TABLE, family=self._hook.family):
             return f"the nftables table {TABLE} does not belong to this run; `seatrial heal` removes it"
         return None
 
@@ -95,59 +95,66 @@ class Rules:
         ``whole`` lists the classes for which the engine needs entire packets; ``now`` is monotonic time in
         seconds. Raises OSError, in which case nothing has changed.
         """
-        wanted = self._fill(layout, whole)
-        fresh = self._sets is None or self._damage(now) is not None
-        commands = self._install(now) if fresh else []
-        for name, content in wanted.items():
-            if not fresh:
-                commands.append(nft.flush(TABLE, name, family=self._spot.family))
-            keys = content if any(content.values()) else list(content)
-            commands += nft.elements(TABLE, name, keys, family=self._spot.family)
+        sets = self._set_elements(layout, whole)
+        reinstall = self._sets is None or self._find_damage(now) is not None
+        commands = self._install_commands(now) if reinstall else []
+        for name, content in sets.items():
+            if not reinstall:
+                commands.append(nft.flush(TABLE, name, family=self._hook.family))
+            elements = content if any(content.values()) else list(content)  # a map, or the keys of a set
+            commands += nft.elements(TABLE, name, elements, family=self._hook.family)
         self._nft.commit(commands)
-        self._sets = wanted
-        self._generation = self._nft.generation() if fresh else self._generation + 1
-        if fresh:
-            self._rules = self._nft.rules(TABLE, family=self._spot.family)
+        self._sets = sets
+        self._generation = self._nft.generation() if reinstall else self._generation + 1
+        if reinstall:
+            self._rules = self._nft.rules(TABLE, family=self._hook.family)
 
-    def _fill(self, layout: Layout, per_packet: frozenset[int]) -> Sets:
-        count = max(layout.groups.values(), default=0) + 1
-        if self._next_group + count > _LAST_GROUP:
+    def _set_elements(self, layout: Layout, per_packet: frozenset[int]) -> Sets:
+        """Encode a layout as the elements of each nftables set, with newly allocated group numbers."""
+        group_count = max(layout.groups.values(), default=0) + 1
+        if self._next_group + group_count > _LAST_GROUP:
             self._next_group = 1
-        first, self._next_group = self._next_group, self._next_group + count
+        first_group, self._next_group = self._next_group, self._next_group + group_count
         sets: Sets = (
-            {_NEEDS_WHOLE[0]: {_number(n): b"" for n in sorted(per_packet)}} if self._spot.queue else {}
+            {_NEEDS_WHOLE[0]: {_pack_u32(class_number): b"" for class_number in sorted(per_packet)}}
+            if self._hook.queue
+            else {}
         )
-        for _, _, length, _, _, group, of in _FAMILIES:
-            if self._spot.grouped:
-                sets[group[0]] = {
-                    address: _number(first + i)
-                    for address, i in layout.groups.items()
-                    if len(address) == length
+        for _, _, address_size, _, _, group_map, class_map in _FAMILIES:
+            if self._hook.grouped:
+                sets[group_map[0]] = {
+                    address: _pack_u32(first_group + group_index)
+                    for address, group_index in layout.groups.items()
+                    if len(address) == address_size
                 }
-            sets[of[0]] = {
-                (_number(first + key) if isinstance(key, int) else key) + address: _number(n)
-                for (key, address), n in layout.classes.items()
-                if len(address) == length
+            sets[class_map[0]] = {
+                # The source is a group index, or a packed address if there are no groups.
+                (_pack_u32(first_group + source) if isinstance(source, int) else source) + address: _pack_u32(
+                    class_number
+                )
+                for (source, address), class_number in layout.classes.items()
+                if len(address) == address_size
             }
         return sets
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``. Raises OSError."""
-        if self._alive_until and self._alive_until < now:
-            self._late_since = self._alive_until
-        self._alive_until = now + seconds
+        if self._lease_expiry and self._lease_expiry < now:
+            self._expired_at = self._lease_expiry
+        self._lease_expiry = now + seconds
         if self._sets is None:
             return
-        flush = nft.flush(TABLE, _ALIVE[0], family=self._spot.family)
+        flush = nft.flush(TABLE, _ALIVE[0], family=self._hook.family)
         self._nft.commit([flush, *self._lease_commands(now)])
         self._generation += 1
 
     def _lease_commands(self, now: float) -> list[bytes]:
-        left_ms = int((self._alive_until - now) * 1000)
-        if left_ms <= 0:
+        """Build the commands that fill the ``alive`` set for the rest of the lease, if any remains."""
+        remaining_ms = int((self._lease_expiry - now) * 1000)
+        if remaining_ms <= 0:
             return []
-        protocols = [bytes([f]) for f in (nft.NFPROTO_IPV4, nft.NFPROTO_BRIDGE, nft.NFPROTO_IPV6)]
-        return nft.elements(TABLE, _ALIVE[0], protocols, timeout_ms=left_ms, family=self._spot.family)
+        protocols = [bytes([family]) for family in (nft.NFPROTO_IPV4, nft.NFPROTO_BRIDGE, nft.NFPROTO_IPV6)]
+        return nft.elements(TABLE, _ALIVE[0], protocols, timeout_ms=remaining_ms, family=self._hook.family)
 
     def check(self, now: float) -> str | None:
         """Describe an expired lease or an external change to the table, or return None.
@@ -156,24 +163,29 @@ class Rules:
         """
         if self._sets is None:
             return None
-        if self._late_since is not None:
-            self._late_since = None
+        if self._expired_at is not None:
+            self._expired_at = None
             return "the lease was not renewed in time"
-        return self._damage(now)
+        return self._find_damage(now)
 
-    def _damage(self, now: float) -> str | None:
+    def _find_damage(self, now: float) -> str | None:
+        """Describe an external change to the table, or return None.
+
+        The table is read back only if the ruleset's generation number has changed.
+        """
         if self._sets is None:
             return None
         generation = self._nft.generation()
         if generation == self._generation:
             return None
-        missing = self._missing(self._sets, now)
-        if not missing:
+        damage = self._describe_damage(self._sets, now)
+        if not damage:
             self._generation = generation
-        return missing
+        return damage
 
-    def _missing(self, sets: Sets, now: float) -> str | None:
-        family = self._spot.family
+    def _describe_damage(self, sets: Sets, now: float) -> str | None:
+        """Describe the first difference between the kernel's table and the installed one, if any."""
+        family = self._hook.family
         if not self._nft.has_table(TABLE, family=family):
             return f"the nftables table {TABLE} is gone"
         if self._nft.rules(TABLE, family=family) != self._rules:
@@ -183,7 +195,7 @@ class Rules:
                 if self._nft.contents(TABLE, name, family=family) != content:
                     return f"the nftables set {name} was changed by another program"
             alive = self._nft.contents(TABLE, _ALIVE[0], family=family)
-            if self._alive_until > now and not alive:
+            if self._lease_expiry > now and not alive:
                 return "the nftables lease elements for traffic shaping are gone"
         except FileNotFoundError:
             return "one of Seatrial's nftables sets is gone"
@@ -193,8 +205,8 @@ class Rules:
         """Delete the table if it exists and belongs to this run. Raises OSError."""
         if self._sets is None:
             return
-        family = self._spot.family
-        if self._nft.table_comment(TABLE, family=family) == self._spot.note:
+        family = self._hook.family
+        if self._nft.table_comment(TABLE, family=family) == self._hook.note:
             self._nft.commit([nft.delete_table(TABLE, family=family)])
         self._sets = None
 
@@ -202,79 +214,105 @@ class Rules:
         """Close the netlink socket. The rules stay active until the lease expires."""
         self._nft.close()
 
-    def _install(self, now: float) -> list[bytes]:
+    def _install_commands(self, now: float) -> list[bytes]:
         """Build the commands that recreate the table, empty except for the remaining lease."""
-        spot, family, first = self._spot, self._spot.family, nft.REG32_00
+        hook, family, register = self._hook, self._hook.family, nft.REG32_00
         table_exists = self._sets is not None and self._nft.has_table(TABLE, family=family)
         commands = [nft.delete_table(TABLE, family=family)] if table_exists else []
         commands += [
-            nft.table(TABLE, family=family, note=spot.note),
+            nft.table(TABLE, family=family, note=hook.note),
             nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT, family=family),
-            nft.chain(TABLE, _CHAIN, spot.hook, spot.priority, family=family),
+            nft.chain(TABLE, _CHAIN, hook.hook, hook.priority, family=family),
         ]
-        dead = (
-            nft.load_protocol(first),
-            nft.lookup(*_ALIVE, first, missing=True),
+        accept_if_lease_expired = (
+            nft.load_protocol(register),
+            nft.lookup(*_ALIVE, register, missing=True),
             nft.verdict(nft.ACCEPT),
         )
-        commands.append(nft.rule(TABLE, _CHAIN, *dead, family=family))
-        if not spot.grouped:
-            side = nft.META_IIF if spot.hook == nft.HOOK_PREROUTING else nft.META_OIF
-            inner = (nft.load_meta(side, first), nft.same(first, _number(_LOOPBACK)), nft.verdict(nft.ACCEPT))
-            commands.append(nft.rule(TABLE, _CHAIN, *inner, family=family))
-        if spot.queue:
-            commands += self._queueing()
-        for one in _FAMILIES:
-            commands += self._classification_rules(*one)
+        commands.append(nft.rule(TABLE, _CHAIN, *accept_if_lease_expired, family=family))
+        if not hook.grouped:
+            interface_key = nft.META_IIF if hook.hook == nft.HOOK_PREROUTING else nft.META_OIF
+            accept_loopback = (
+                nft.load_meta(interface_key, register),
+                nft.same(register, _pack_u32(_LOOPBACK)),
+                nft.verdict(nft.ACCEPT),
+            )
+            commands.append(nft.rule(TABLE, _CHAIN, *accept_loopback, family=family))
+        if hook.queue:
+            commands += self._queue_commands()
+        for ip_version in _FAMILIES:
+            commands += self._classification_rules(*ip_version)
         return commands + self._lease_commands(now)
 
     def _classification_rules(
-        self, wire: int, kind: int, length: int, source: int, target: int, group: _Named, of: _Named
+        self,
+        ether_type: int,
+        address_type: int,
+        address_size: int,
+        source_offset: int,
+        destination_offset: int,
+        group_map: _SetRef,
+        class_map: _SetRef,
     ) -> list[bytes]:
-        """Build the sets and rules for one IP version."""
-        spot, family, mark, first = self._spot, self._spot.family, (nft.TYPE_MARK, 4), nft.REG32_00
-        protocol = (nft.load_meta(nft.META_PROTOCOL, first), nft.same(first, struct.pack(">H", wire)))
+        """Build the sets and rules for one IP version.
+
+        A packet's class is looked up by its source (a group's mark, or else an address) and its destination.
+        """
+        hook, family, mark_type, source_register = (
+            self._hook,
+            self._hook.family,
+            (nft.TYPE_MARK, 4),
+            nft.REG32_00,
+        )
+        match_protocol = (
+            nft.load_meta(nft.META_PROTOCOL, source_register),
+            nft.same(source_register, struct.pack(">H", ether_type)),
+        )
         commands: list[bytes] = []
-        if spot.grouped:
-            key, second = (nft.TYPE_MARK, 4), first + 1
-            by_source = (
-                nft.load_network(source, length, first),
-                nft.lookup(*group, first, into=first),
-                nft.set_mark(first),
+        if hook.grouped:
+            source_type, destination_register = (nft.TYPE_MARK, 4), source_register + 1
+            mark_source_group = (
+                nft.load_network(source_offset, address_size, source_register),
+                nft.lookup(*group_map, source_register, into=source_register),
+                nft.set_mark(source_register),
             )
             commands += [
-                nft.new_set(TABLE, *group, (kind, length), data=mark, family=family),
-                nft.rule(TABLE, _CHAIN, *protocol, *by_source, family=family),
+                nft.new_set(TABLE, *group_map, (address_type, address_size), data=mark_type, family=family),
+                nft.rule(TABLE, _CHAIN, *match_protocol, *mark_source_group, family=family),
             ]
-            from_where = nft.load_mark(first)
+            load_source = nft.load_mark(source_register)
         else:
-            key, second = (kind, length), first + length // 4
-            from_where = nft.load_network(source, length, first)
+            source_type, destination_register = (
+                (address_type, address_size),
+                source_register + address_size // 4,
+            )
+            load_source = nft.load_network(source_offset, address_size, source_register)
         # The type of a concatenation, as the nft program numbers it.
-        both = (key[0] << 6 | kind, key[1] + length)
-        pick = (
-            from_where,
-            nft.load_network(target, length, second),
-            nft.lookup(*of, first, into=first),
-            nft.set_meta(nft.META_MARK if spot.queue else nft.META_PRIORITY, first),
-            nft.go_to(_QUEUE_CHAIN) if spot.queue else nft.verdict(nft.ACCEPT),
+        key_type = (source_type[0] << 6 | address_type, source_type[1] + address_size)
+        assign_class = (
+            load_source,
+            nft.load_network(destination_offset, address_size, destination_register),
+            nft.lookup(*class_map, source_register, into=source_register),
+            nft.set_meta(nft.META_MARK if hook.queue else nft.META_PRIORITY, source_register),
+            nft.go_to(_QUEUE_CHAIN) if hook.queue else nft.verdict(nft.ACCEPT),
         )
         commands += [
-            nft.new_set(TABLE, *of, both, data=mark, family=family),
-            nft.rule(TABLE, _CHAIN, *protocol, *pick, family=family),
+            nft.new_set(TABLE, *class_map, key_type, data=mark_type, family=family),
+            nft.rule(TABLE, _CHAIN, *match_protocol, *assign_class, family=family),
         ]
         return commands
 
-    def _queueing(self) -> list[bytes]:
-        family, native, first = self._spot.family, self._spot.queue == "native", nft.REG32_00
+    def _queue_commands(self) -> list[bytes]:
+        """Build the chain that sends a classified packet to the WHOLE or the BULK queue."""
+        family, native, register = self._hook.family, self._hook.queue == "native", nft.REG32_00
         return [
             nft.new_set(TABLE, *_NEEDS_WHOLE, (nft.TYPE_MARK, 4), family=family),
             nft.plain_chain(TABLE, _QUEUE_CHAIN, family=family),
             nft.rule(
                 TABLE,
                 _QUEUE_CHAIN,
-                nft.load_mark(first),
-                nft.lookup(*_NEEDS_WHOLE, first),
+                nft.load_mark(register),
+                nft.lookup(*_NEEDS_WHOLE, register),
                 nft.queue(WHOLE, native=native),
                 family=family,
             ),
@@ -282,5 +320,5 @@ class Rules:
         ]
 
 
-def _number(value: int) -> bytes:
+def _pack_u32(value: int) -> bytes:
     return struct.pack("=I", value)

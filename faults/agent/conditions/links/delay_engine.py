@@ -36,7 +36,7 @@ from faults.agent.kernel import scheduling_priority, syscalls
 
 LARGEST = 120_000
 """Maximum message size in bytes."""
-_IN_A_ROW = 64
+_READ_BATCH = 64
 """Maximum packets read from one queue before checking for packets that are due."""
 _EARLY_S = 20e-6
 _CHECK_INTERVAL_S = 0.5
@@ -58,7 +58,7 @@ class Namespace:
         except OSError:
             self.close()
             raise
-        self.verdicts: dict[Queue, list[bytes]] = {q: [] for q in self.queues}
+        self.verdicts: dict[Queue, list[bytes]] = {queue: [] for queue in self.queues}
 
     def flush(self) -> None:
         """Send the pending verdicts to the kernel."""
@@ -80,35 +80,35 @@ class PacketEngine:
     def __init__(self, control: socket.socket) -> None:
         self._control = control
         control.setblocking(False)
-        self._home = syscalls.net_namespace()
-        self._spaces: dict[str, Namespace] = {}
-        self._owner: dict[Queue, Namespace] = {}
-        self._queues: dict[int, Queue] = {}
+        self._own_namespace = syscalls.net_namespace()
+        self._namespaces: dict[str, Namespace] = {}
+        self._namespace_by_queue: dict[Queue, Namespace] = {}
+        self._queue_by_fd: dict[int, Queue] = {}
         # Wait with select() on the epoll fd: epoll scales to many descriptors but has only millisecond
         # timeouts.
         self._poll = select.epoll()
-        self._classes: dict[int, PacketModel] = {}
-        self._waiting: list[Waiting] = []
-        self._order = 0
+        self._models: dict[int, PacketModel] = {}
+        self._scheduled: list[Waiting] = []
+        self._sequence = 0
         self._random = random.Random()
         self._next_check = 0.0
 
     def run(self) -> None:
         """Work until the agent's end of the socket is closed."""
-        control, waiting = self._control, self._waiting
+        control, scheduled = self._control, self._scheduled
         self._poll.register(control, select.EPOLLIN)
         while True:
             self._release(now() + _EARLY_S)
-            wait = _CHECK_INTERVAL_S
-            if waiting:
-                wait = min(wait, waiting[0][0] - now())
-            select.select([self._poll], (), (), max(0.0, wait))
+            timeout_s = _CHECK_INTERVAL_S
+            if scheduled:
+                timeout_s = min(timeout_s, scheduled[0][0] - now())
+            select.select([self._poll], (), (), max(0.0, timeout_s))
             ready = [fd for fd, _ in self._poll.poll(0)]
             if control.fileno() in ready and not self._read_commands():
                 break
             for fd in ready:
-                if queue := self._queues.get(fd):
-                    self._take(queue)
+                if queue := self._queue_by_fd.get(fd):
+                    self._read_packets(queue)
             if now() >= self._next_check:
                 self._next_check = now() + _CHECK_INTERVAL_S
                 self._report_drops()
@@ -116,65 +116,70 @@ class PacketEngine:
 
     # --- packets
 
-    def _take(self, queue: Queue) -> None:
-        space = self._owner[queue]
-        for _ in range(_IN_A_ROW):
+    def _read_packets(self, queue: Queue) -> None:
+        """Read a batch of packets from a queue, and schedule each according to its traffic class."""
+        namespace = self._namespace_by_queue[queue]
+        for _ in range(_READ_BATCH):
             packet = queue.receive()
             if packet is None:
                 break
-            fate = self._classes.get(packet.mark)
-            if fate is None:
-                self._read_commands()
-                fate = self._classes.get(packet.mark)
-            if fate is None:  # its class has been removed
-                self._put(0.0, space, queue, queue.accept(packet))
+            model = self._models.get(packet.mark)
+            if model is None:
+                self._read_commands()  # the command that adds this class may still be unread
+                model = self._models.get(packet.mark)
+            if model is None:  # its class has been removed
+                self._schedule(0.0, namespace, queue, queue.accept(packet))
             elif queue.number == BULK:
-                self._schedule_packet(space, queue, packet, fate)
+                self._schedule_packet(namespace, queue, packet, model)
             else:
-                self._impair_copies(space, queue, packet, fate)
+                self._impair_copies(namespace, queue, packet, model)
 
-    def _schedule_packet(self, space: Namespace, queue: Queue, packet: Packet, fate: PacketModel) -> None:
+    def _schedule_packet(
+        self, namespace: Namespace, queue: Queue, packet: Packet, model: PacketModel
+    ) -> None:
         """Schedule a packet whose class has only delay, jitter or a rate limit."""
-        due = fate.due(now(), _link(packet.data) if fate.timed else b"", packet.size)
+        due = model.due(now(), _link_addresses(packet.data) if model.timed else b"", packet.size)
         if due is None:
-            space.verdicts[queue].append(queue.drop(packet))
+            namespace.verdicts[queue].append(queue.drop(packet))
         else:
-            self._put(due, space, queue, queue.accept(packet))
+            self._schedule(due, namespace, queue, queue.accept(packet))
 
     def _impair_copies(self, namespace: Namespace, queue: Queue, packet: Packet, model: PacketModel) -> None:
         """Impair each copy of a packet independently. The first survivor is the queued original."""
-        passed = False
+        original_scheduled = False
         for _ in range(model.copies()):
-            due = model.due(now(), _link(packet.data), packet.size)
+            due = model.due(now(), _link_addresses(packet.data), packet.size)
             if due is None:
                 continue
             corrupted = flip_bit(packet.data, self._random) if model.corrupts() else None
-            if passed:
-                self._put(due, namespace, None, corrupted or packet.data)
+            if original_scheduled:
+                self._schedule(due, namespace, None, corrupted or packet.data)
             else:
-                passed = True
+                original_scheduled = True
                 verdict = (
                     queue.accept(packet) if corrupted is None else queue.accept_changed(packet, corrupted)
                 )
-                self._put(due, namespace, queue, verdict)
-        if not passed:
+                self._schedule(due, namespace, queue, verdict)
+        if not original_scheduled:
             namespace.verdicts[queue].append(queue.drop(packet))
 
-    def _put(self, due: float, space: Namespace, queue: Queue | None, packet: bytes) -> None:
-        self._order += 1
-        heapq.heappush(self._waiting, (due, self._order, space, queue, packet))
+    def _schedule(self, due: float, namespace: Namespace, queue: Queue | None, payload: bytes) -> None:
+        """Schedule a verdict for ``queue`` at time ``due`` or, if ``queue`` is None, a duplicate packet."""
+        self._sequence += 1
+        heapq.heappush(self._scheduled, (due, self._sequence, namespace, queue, payload))
 
     def _release(self, until: float) -> None:
-        waiting = self._waiting
-        while waiting and waiting[0][0] <= until:
-            _, _, space, queue, packet = heapq.heappop(waiting)
+        """Send the verdicts and duplicate packets that are due by ``until``."""
+        scheduled = self._scheduled
+        while scheduled and scheduled[0][0] <= until:
+            _, _, namespace, queue, payload = heapq.heappop(scheduled)
             if queue is None:
-                space.flush()  # a duplicate must not overtake packets that were due earlier
-                space.sender.send(packet)
+                namespace.flush()  # a duplicate must not overtake packets that were due earlier
+                namespace.sender.send(payload)
             else:
-                space.verdicts[queue].append(packet)
-        for space in self._spaces.values():
-            space.flush()
+                namespace.verdicts[queue].append(payload)
+        for namespace in self._namespaces.values():
+            namespace.flush()
 
     # --- control messages
 
@@ -194,10 +199,10 @@ class PacketEngine:
     def _handle_command(self, command: dict[str, Any], fds: list[int]) -> None:
         if "classes" in command:
             for class_id, impairment in command["classes"]:
-                self._classes[class_id] = PacketModel(Impairment(*impairment), self._random.random)
+                self._models[class_id] = PacketModel(Impairment(*impairment), self._random.random)
         elif "forget" in command:
             for class_id in command["forget"]:
-                self._classes.pop(class_id, None)
+                self._models.pop(class_id, None)
         elif "open" in command:
             error = self._open(command["open"], fds[0])
             self._send({"open": command["open"], "error": error})
@@ -206,46 +211,47 @@ class PacketEngine:
         elif "ping" in command:
             self._send({"pong": command["ping"]})
 
-    def _open(self, key: str, namespace: int) -> str | None:
+    def _open(self, key: str, namespace_fd: int) -> str | None:
+        """Bind the queues of a namespace and close its descriptor. Return an error message or None."""
         try:
-            syscalls.setns(namespace)
+            syscalls.setns(namespace_fd)
             try:
-                space = Namespace()
+                namespace = Namespace()
             finally:
-                syscalls.setns(self._home)
+                syscalls.setns(self._own_namespace)
         except OSError as problem:
             return f"the NFQUEUE queues {BULK} and {WHOLE} cannot be opened: {problem}"
         finally:
-            os.close(namespace)
+            os.close(namespace_fd)
         self._shut(key)
-        self._spaces[key] = space
-        for queue in space.queues:
-            self._owner[queue] = space
-            self._queues[queue.fileno()] = queue
+        self._namespaces[key] = namespace
+        for queue in namespace.queues:
+            self._namespace_by_queue[queue] = namespace
+            self._queue_by_fd[queue.fileno()] = queue
             self._poll.register(queue, select.EPOLLIN)
         return None
 
     def _shut(self, key: str) -> None:
         """Stop serving a namespace and release its queued packets immediately."""
-        space = self._spaces.get(key)
-        if space is None:
+        namespace = self._namespaces.get(key)
+        if namespace is None:
             return
-        for one in sorted(self._waiting):
-            if one[2] is space and one[3] is not None:
-                space.verdicts[one[3]].append(one[4])
-        self._waiting[:] = [one for one in self._waiting if one[2] is not space]
-        heapq.heapify(self._waiting)
+        for _, _, owner, packet_queue, verdict in sorted(self._scheduled):
+            if owner is namespace and packet_queue is not None:
+                namespace.verdicts[packet_queue].append(verdict)
+        self._scheduled[:] = [entry for entry in self._scheduled if entry[2] is not namespace]
+        heapq.heapify(self._scheduled)
         self._release(0.0)
-        del self._spaces[key]
-        for queue in space.queues:
+        del self._namespaces[key]
+        for queue in namespace.queues:
             self._poll.unregister(queue)
-            del self._owner[queue], self._queues[queue.fileno()]
-        space.close()
+            del self._namespace_by_queue[queue], self._queue_by_fd[queue.fileno()]
+        namespace.close()
 
     def _report_drops(self) -> None:
         """Report packets that the kernel dropped because the engine did not read them in time."""
         lost = 0
-        for queue in self._owner:
+        for queue in self._namespace_by_queue:
             lost += queue.lost
             queue.lost = 0
         if lost:
@@ -256,9 +262,9 @@ class PacketEngine:
             self._control.send(json.dumps(message).encode())
 
 
-def _link(head: bytes) -> bytes:
+def _link_addresses(ip_header: bytes) -> bytes:
     """Return a packet's source and destination addresses, which identify its link."""
-    return head[8:40] if head[:1] and head[0] >> 4 == 6 else head[12:20]
+    return ip_header[8:40] if ip_header[:1] and ip_header[0] >> 4 == 6 else ip_header[12:20]  # IPv6, or IPv4
 
 
 def start() -> tuple[int, socket.socket]:
@@ -275,15 +281,16 @@ def start() -> tuple[int, socket.socket]:
     return pid, parent_sock
 
 
-def _run_child(control: socket.socket, parent: int) -> NoReturn:
-    code = 1
+def _run_child(control: socket.socket, parent_pid: int) -> NoReturn:
+    """Set up the forked process, run the engine in it, and exit."""
+    exit_code = 1
     try:
         syscalls.die_with_parent(signal.SIGKILL)
-        if os.getppid() != parent:
+        if os.getppid() != parent_pid:
             os._exit(1)
         signal.set_wakeup_fd(-1)
-        for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
-            signal.signal(number, signal.SIG_DFL)
+        for signum in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
+            signal.signal(signum, signal.SIG_DFL)
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         _close_other_fds(control)
         scheduling_priority.raise_priority()
@@ -291,20 +298,20 @@ def _run_child(control: socket.socket, parent: int) -> NoReturn:
         gc.disable()
         ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)
         PacketEngine(control).run()
-        code = 0
+        exit_code = 0
     except BaseException:
         import traceback
 
         traceback.print_exc()
     finally:
-        os._exit(code)
+        os._exit(exit_code)
 
 
 def _close_other_fds(control: socket.socket) -> None:
     """Close inherited descriptors except stderr and ``control``, so that their readers can see EOF."""
-    null = os.open(os.devnull, os.O_RDWR)
-    os.dup2(null, 0)
-    os.dup2(null, 1)
-    keep = control.fileno()
-    os.closerange(3, keep)
-    os.closerange(keep + 1, os.sysconf("SC_OPEN_MAX"))
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    os.dup2(null_fd, 0)
+    os.dup2(null_fd, 1)
+    control_fd = control.fileno()
+    os.closerange(3, control_fd)
+    os.closerange(control_fd + 1, os.sysconf("SC_OPEN_MAX"))

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 BACKLOG_S = 0.25
 """Maximum queueing delay on a rate-limited link. Excess packets are dropped, as in a router."""
-_LEAST_BACKLOG = 16_000
+_MIN_BACKLOG_BYTES = 16_000
 """Minimum queue capacity in bytes."""
 
 
@@ -36,13 +36,13 @@ class Impairment(NamedTuple):
     @property
     def backlog_bytes(self) -> int:
         """The queue capacity of the rate limiter."""
-        return max(_LEAST_BACKLOG, int(self.rate_bit_s * BACKLOG_S / 8))
+        return max(_MIN_BACKLOG_BYTES, int(self.rate_bit_s * BACKLOG_S / 8))
 
     @property
     def longest_s(self) -> float:
         """The maximum time for which a packet can be held."""
-        waits = self.backlog_bytes * 8 / self.rate_bit_s if self.rate_bit_s else 0.0
-        return self.delay_s + self.jitter_s + waits
+        queueing_s = self.backlog_bytes * 8 / self.rate_bit_s if self.rate_bit_s else 0.0
+        return self.delay_s + self.jitter_s + queueing_s
 
 
 class Links(NamedTuple):
@@ -54,38 +54,46 @@ class Links(NamedTuple):
     @property
     def receivers(self) -> list[str]:
         """The destination nodes of shaped links, without duplicates."""
-        return list(dict.fromkeys(name for _, j, _ in self.shaped for name in self.blocks[j]))
+        return list(dict.fromkeys(name for _, to_block, _ in self.shaped for name in self.blocks[to_block]))
 
     @property
     def names(self) -> list[str]:
         """The nodes at either end of a shaped link, each once."""
-        used = {i for one in self.shaped for i in one[:2]}
-        return list(dict.fromkeys(name for i in sorted(used) for name in self.blocks[i]))
+        used_blocks = {block for link in self.shaped for block in link[:2]}
+        return list(dict.fromkeys(name for block in sorted(used_blocks) for name in self.blocks[block]))
 
 
 def read_links(raw: Mapping[str, Any] | None) -> Links:
     """Parse ``links`` of the desired state. Raises ValueError if it is invalid."""
     if not raw:
         return Links((), ())
-    blocks = [list(map(str, b)) for b in raw.get("blocks") or ()]
+    blocks = [list(map(str, block)) for block in raw.get("blocks") or ()]
     shaped = []
-    for i, j, parts in raw.get("shaped") or ():
-        if not (0 <= i < len(blocks) and 0 <= j < len(blocks)):
+    for from_block, to_block, fields in raw.get("shaped") or ():
+        if not (0 <= from_block < len(blocks) and 0 <= to_block < len(blocks)):
             raise ValueError("a link condition refers to a node group that is not in 'blocks'")
-        shaped.append((int(i), int(j), _condition(parts)))
-    return Links(blocks, [one for one in shaped if any(one[2])])
+        shaped.append((int(from_block), int(to_block), _parse_impairment(fields)))
+    return Links(
+        blocks,
+        [
+            (from_block, to_block, impairment)
+            for from_block, to_block, impairment in shaped
+            if any(impairment)
+        ],
+    )
 
 
-def _condition(parts: Mapping[str, Any]) -> Impairment:
-    unknown = set(parts) - set(Impairment._fields)
+def _parse_impairment(fields: Mapping[str, Any]) -> Impairment:
+    """Parse the fields of one link's impairment. Raises ValueError."""
+    unknown = set(fields) - set(Impairment._fields)
     if unknown:
         raise ValueError(f"unknown link impairment: {', '.join(sorted(unknown))}")
-    read = Impairment(**{name: float(value or 0.0) for name, value in parts.items()})
-    for name, value in read._asdict().items():
+    impairment = Impairment(**{name: float(value or 0.0) for name, value in fields.items()})
+    for name, value in impairment._asdict().items():
         maximum = 1.0 if name in ("loss", "duplicate", "reorder", "corrupt") else 1e15
         if not 0 <= value <= maximum:
             raise ValueError(f"{value:g} is not a valid {name} for a link")
-    return read
+    return impairment
 
 
 Key = tuple[Impairment, str]
@@ -115,17 +123,20 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
     """
     groups: dict[bytes, int] = {}
     classes: dict[tuple[int | bytes, bytes], int] = {}
-    apart = {i for i, _, c in links.shaped if by_source and c.rate_bit_s}
-    numbers: dict[tuple[int, str], int] = {}
-    for i, j, condition in links.shaped:
-        owners = links.blocks[i] if i in apart else [""]
+    per_source_blocks = {
+        from_block for from_block, _, impairment in links.shaped if by_source and impairment.rate_bit_s
+    }
+    group_numbers: dict[tuple[int, str], int] = {}
+    for from_block, to_block, condition in links.shaped:
+        # The empty owner stands for all nodes of the block, which then share one group.
+        owners = links.blocks[from_block] if from_block in per_source_blocks else [""]
         for owner in owners:
-            group = numbers.setdefault((i, owner), len(numbers))
-            for name in [owner] if owner else links.blocks[i]:
+            group = group_numbers.setdefault((from_block, owner), len(group_numbers))
+            for name in [owner] if owner else links.blocks[from_block]:
                 groups.update(dict.fromkeys(addresses(name), group))
-            chosen = number((condition, owner if condition.rate_bit_s else ""))
-            for target in links.blocks[j]:
-                classes.update({(group, address): chosen for address in addresses(target)})
+            class_number = number((condition, owner if condition.rate_bit_s else ""))
+            for target in links.blocks[to_block]:
+                classes.update({(group, address): class_number for address in addresses(target)})
     return Layout(groups, classes)
 
 
@@ -137,23 +148,29 @@ def lay_out_of(
     When sending, each destination of a rate-limited link gets its own class.
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
-    for i, j, condition in links.shaped:
-        sources, targets = links.blocks[i], links.blocks[j]
-        for source in [n for n in sources if n in own] if sending else sources:
-            for target in targets if sending else [n for n in targets if n in own]:
+    for from_block, to_block, condition in links.shaped:
+        sources, targets = links.blocks[from_block], links.blocks[to_block]
+        for source in [name for name in sources if name in own] if sending else sources:
+            for target in targets if sending else [name for name in targets if name in own]:
                 if source == target:
                     continue
-                chosen = number((condition, target if sending and condition.rate_bit_s else ""))
-                for a in addresses(source):
-                    classes.update({(a, b): chosen for b in addresses(target) if len(a) == len(b)})
+                class_number = number((condition, target if sending and condition.rate_bit_s else ""))
+                for from_address in addresses(source):
+                    classes.update(
+                        {
+                            (from_address, to_address): class_number
+                            for to_address in addresses(target)
+                            if len(from_address) == len(to_address)
+                        }
+                    )
     return Layout({}, classes)
 
 
 def pack(addresses: Iterable[str]) -> list[bytes]:
     """Pack IP addresses into 4 or 16 bytes each. Raises OSError for an invalid address."""
     return [
-        socket.inet_pton(socket.AF_INET6 if ":" in one else socket.AF_INET, one.partition("%")[0])
-        for one in addresses
+        socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address.partition("%")[0])
+        for address in addresses
     ]
 
 
@@ -162,17 +179,19 @@ def reject_indistinguishable(namespaces: Mapping[str, int], addresses: Mapping[s
 
     Both mappings are keyed by node name. A namespace is given by its inode, or 0 if the node has none now.
     """
-    first: dict[int | str, str] = {}
+    first_owner: dict[int | str, str] = {}
     for name, inode in namespaces.items():
-        if inode and first.setdefault(inode, name) != name:
+        if inode and first_owner.setdefault(inode, name) != name:
             raise ValueError(
-                f"{first[inode]} and {name} share a network namespace, so the traffic between them cannot be"
+                f"{first_owner[inode]} and {name} share a network namespace, so the traffic between them cannot be"
                 " shaped"
             )
         for address in addresses[name]:
-            if first.setdefault(address, name) != name:
-                both = f"{first[address]} and {name}"
-                raise ValueError(f"{both} share the address {address}: their traffic cannot be distinguished")
+            if first_owner.setdefault(address, name) != name:
+                owners = f"{first_owner[address]} and {name}"
+                raise ValueError(
+                    f"{owners} share the address {address}: their traffic cannot be distinguished"
+                )
 
 
 def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
@@ -180,14 +199,14 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
 
     Some kernels forbid that. The interface is the receiver's with ``by_source``, otherwise the sender's.
     """
-    at: dict[int, list[tuple[Impairment, int]]] = {}
-    for i, j, condition in links.shaped:
-        here, others = (j, i) if by_source else (i, j)
-        classes = len(links.blocks[others]) if condition.rate_bit_s else 1
-        if any(condition[:6]):
-            at.setdefault(here, []).append((condition, classes))
-    for block, classes_ in at.items():
-        if any(c.duplicate for c, _ in classes_) and (len(classes_) > 1 or classes_[0][1] > 1):
+    netems_by_block: dict[int, list[tuple[Impairment, int]]] = {}
+    for from_block, to_block, condition in links.shaped:
+        interface_block, peer_block = (to_block, from_block) if by_source else (from_block, to_block)
+        class_count = len(links.blocks[peer_block]) if condition.rate_bit_s else 1
+        if any(condition[:6]):  # any impairment except the rate needs a netem
+            netems_by_block.setdefault(interface_block, []).append((condition, class_count))
+    for block, netems in netems_by_block.items():
+        if any(impairment.duplicate for impairment, _ in netems) and (len(netems) > 1 or netems[0][1] > 1):
             raise ValueError(
                 "this kernel's netem cannot combine packet duplication with other link faults on one "
                 f"interface: {', '.join(links.blocks[block])}"

@@ -54,17 +54,19 @@ class LabInterfaces:
 
     def __init__(self) -> None:
         self._switch = net_namespace()
-        self._links: dict[int, int] = {}
+        self._interface_by_node: dict[int, int] = {}
 
     def ends(self, node: Node) -> list[LinkEnd]:
         """Return the routing namespace's interface that leads to the node."""
         assert isinstance(node.place, LabLocation)
-        index = node.place.index
-        if index not in self._links:
-            self._links = {
-                int(n[1:]): i for i, n in socket.if_nameindex() if n[0] == "v" and n[1:].isdecimal()
+        node_index = node.place.index
+        if node_index not in self._interface_by_node:
+            self._interface_by_node = {
+                int(name[1:]): interface_index
+                for interface_index, name in socket.if_nameindex()
+                if name[0] == "v" and name[1:].isdecimal()
             }
-        return [LinkEnd(self._switch, self._links[index])]
+        return [LinkEnd(self._switch, self._interface_by_node[node_index])]
 
 
 class AttachedInterfaces:
@@ -87,6 +89,8 @@ def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) 
 
     A switch uses forward, after the partition rules. A node's namespace uses postrouting for netem and
     prerouting for NFQUEUE.
+
+    ``ground`` provides the interfaces, and ``note`` is the table's ownership comment.
     """
     if ground.central:
         return NetfilterHook(ground.family, nft.HOOK_FORWARD, 1, queue, True, note)

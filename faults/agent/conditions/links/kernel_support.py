@@ -58,10 +58,10 @@ class _ProbeThread(threading.Thread):
         try:
             unshare(CLONE_NEWNET)
         except OSError as problem:
-            why = f"cannot create a network namespace: {problem}"
-            self.found = ShapingSupport(why, why, why, "")
+            error = f"cannot create a network namespace: {problem}"
+            self.found = ShapingSupport(error, error, error, "")
         else:
-            self.found = _try_all()
+            self.found = _probe_all()
 
 
 @cache
@@ -83,18 +83,26 @@ def shaping_support() -> ShapingSupport:
     return probe.found
 
 
-def _try_all() -> ShapingSupport:
-    queue, why = "", ""
+def _probe_all() -> ShapingSupport:
+    """Try NFQUEUE, netem and HTB in the current network namespace."""
+    queue_kind, nfqueue_error = "", ""
     for kind in ("native", "target"):
-        why = _probe_error(lambda kind=kind: _queue(kind))  # type: ignore[misc]
-        if not why:
-            queue = kind
+        nfqueue_error = _probe_error(lambda kind=kind: _probe_nfqueue(kind))  # type: ignore[misc]
+        if not nfqueue_error:
+            queue_kind = kind
             break
-    netem, htb = _probe_error(_netem), _probe_error(_htb)
-    return ShapingSupport(netem, htb, why, queue, not netem and not htb and can_mix_duplication())
+    netem_error, htb_error = _probe_error(_probe_netem), _probe_error(_probe_htb)
+    return ShapingSupport(
+        netem_error,
+        htb_error,
+        nfqueue_error,
+        queue_kind,
+        not netem_error and not htb_error and can_mix_duplication(),
+    )
 
 
 def _probe_error(attempt: Callable[[], None]) -> str:
+    """Run a probe and return its error message, or an empty string if it succeeded."""
     try:
         attempt()
     except OSError as problem:
@@ -102,15 +110,16 @@ def _probe_error(attempt: Callable[[], None]) -> str:
     return ""
 
 
-def _netem() -> None:
-    _tree(Impairment(delay_s=0.001, corrupt=0.01))
+def _probe_netem() -> None:
+    _try_qdiscs(Impairment(delay_s=0.001, corrupt=0.01))
 
 
-def _htb() -> None:
-    _tree(Impairment(rate_bit_s=1e6))
+def _probe_htb() -> None:
+    _try_qdiscs(Impairment(rate_bit_s=1e6))
 
 
-def _tree(condition: Impairment) -> None:
+def _try_qdiscs(condition: Impairment) -> None:
+    """Install and remove the qdiscs for an impairment on loopback. Raises OSError."""
     trees = QdiscTrees()
     try:
         for _ in trees.add({_LOOPBACK: {1: condition}}):
@@ -120,7 +129,8 @@ def _tree(condition: Impairment) -> None:
         trees.close()
 
 
-def _queue(kind: str) -> None:
+def _probe_nfqueue(kind: str) -> None:
+    """Try a queue rule of this kind, an NFQUEUE queue and raw sockets. Raises OSError."""
     rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, 1, kind, True))
     try:
         rules.commit(Layout({}, {}), frozenset(), 0.0)

@@ -13,16 +13,16 @@ ACCEPT, DROP = 1, 0
 _SUBSYSTEM = 3 << 8
 _PACKET, _VERDICT, _CONFIG = 0, 1, 2
 _NETLINK_NETFILTER, _SOL_NETLINK, _NETLINK_NO_ENOBUFS = 12, 270, 5
-_BIND, _COPY_PACKET, _WHOLE_PIECES = 1, 2, 4
-_HEAD = 40
+_BIND, _COPY_PACKET, _NFQA_CFG_F_GSO = 1, 2, 4
+_HEADER_BYTES = 40
 """Bytes copied from each bulk packet: enough to include the IPv6 addresses."""
-_MOST_BYTES = 0xFFFF
-_ALL = 0xFFFF_FFFF
-_MOST_WAITING = 1 << 18
+_MAX_PACKET_BYTES = 0xFFFF
+_U32_MASK = 0xFFFF_FFFF
+_MAX_QUEUE_LENGTH = 1 << 18
 _BUFFER = 64 << 20
-_AT_ONCE = 96 << 10
-_MARK, _LENGTH, _BYTES = 3, 13, 10
-_FIRST = 32
+_MAX_SEND_BYTES = 96 << 10
+_NFQA_MARK, _NFQA_CAP_LEN, _NFQA_PAYLOAD = 3, 13, 10
+_FIRST_ATTRIBUTE_OFFSET = 32
 """Offset of the first netlink attribute after NFQA_PACKET_HDR."""
 
 
@@ -44,25 +44,26 @@ class Queue:
         """Packets that the kernel dropped because they were not read in time."""
         self._last_id = 0
         self._netlink = Netlink(_NETLINK_NETFILTER, _BUFFER)
-        self._buffer = bytearray(_MOST_BYTES + 1024)
+        self._buffer = bytearray(_MAX_PACKET_BYTES + 1024)
         bulk = number == BULK
         try:
             self._netlink.socket.setsockopt(_SOL_NETLINK, _NETLINK_NO_ENOBUFS, 1)
             for body in (
+                # NFQA_CFG_CMD, NFQA_CFG_PARAMS and NFQA_CFG_QUEUE_MAXLEN.
                 attr(1, struct.pack(">BBH", _BIND, 0, 0)),
-                attr(2, struct.pack(">IB", _HEAD if bulk else _MOST_BYTES, _COPY_PACKET)),
-                attr(3, struct.pack(">I", _MOST_WAITING)),
+                attr(2, struct.pack(">IB", _HEADER_BYTES if bulk else _MAX_PACKET_BYTES, _COPY_PACKET)),
+                attr(3, struct.pack(">I", _MAX_QUEUE_LENGTH)),
                 # NFQA_CFG_FLAGS, then NFQA_CFG_MASK, which selects the flags to change.
-                attr(5, struct.pack(">I", _WHOLE_PIECES if bulk else 0))
-                + attr(4, struct.pack(">I", _WHOLE_PIECES)),
+                attr(5, struct.pack(">I", _NFQA_CFG_F_GSO if bulk else 0))
+                + attr(4, struct.pack(">I", _NFQA_CFG_F_GSO)),
             ):
                 self._netlink.transact([_message(number, _CONFIG, body, REQUEST | ACK)])
         except OSError:
             self._netlink.close()
             raise
         self._netlink.socket.setblocking(False)
-        self._accept = _verdict(number, ACCEPT)
-        self._drop = _verdict(number, DROP)
+        self._accept_prefix = _verdict(number, ACCEPT)
+        self._drop_prefix = _verdict(number, DROP)
 
     def fileno(self) -> int:
         """Return the socket's file descriptor."""
@@ -74,51 +75,57 @@ class Queue:
         unpack = struct.unpack_from
         while True:
             try:
-                size = self._netlink.socket.recv_into(buffer)
+                message_size = self._netlink.socket.recv_into(buffer)
             except BlockingIOError:
                 return None
+            # Bytes 4 and 5 are the netlink message type: the message, then the subsystem.
             if buffer[5] == _SUBSYSTEM >> 8 and buffer[4] == _PACKET:
                 break  # other messages are errors for verdicts on packets that no longer exist
-        mark = length = 0
+        mark = original_size = 0
         data = b""
-        at = _FIRST
-        while at + 4 <= size:
-            long, kind = unpack("=HH", buffer, at)
-            if kind == _MARK:
-                (mark,) = unpack(">I", buffer, at + 4)
-            elif kind == _LENGTH:
-                (length,) = unpack(">I", buffer, at + 4)
-            elif kind == _BYTES:
-                data = bytes(buffer[at + 4 : at + long])
-            at += (long + 3) & ~3
-        (number,) = unpack(">I", buffer, 24)
-        self.lost += (number - self._last_id - 1) & _ALL  # dropped packets leave gaps in the IDs
-        self._last_id = number
-        return Packet(number, mark, length or len(data), data)
+        offset = _FIRST_ATTRIBUTE_OFFSET
+        while offset + 4 <= message_size:
+            attribute_size, attribute_type = unpack("=HH", buffer, offset)
+            if attribute_type == _NFQA_MARK:
+                (mark,) = unpack(">I", buffer, offset + 4)
+            elif attribute_type == _NFQA_CAP_LEN:
+                (original_size,) = unpack(">I", buffer, offset + 4)
+            elif attribute_type == _NFQA_PAYLOAD:
+                data = bytes(buffer[offset + 4 : offset + attribute_size])
+            offset += (attribute_size + 3) & ~3  # attributes are aligned to 4 bytes
+        (packet_id,) = unpack(">I", buffer, 24)
+        self.lost += (packet_id - self._last_id - 1) & _U32_MASK  # dropped packets leave gaps in the IDs
+        self._last_id = packet_id
+        return Packet(packet_id, mark, original_size or len(data), data)
 
     def accept(self, packet: Packet) -> bytes:
         """Build an accept verdict for ``send``."""
-        return self._accept + struct.pack(">I", packet.id)
+        return self._accept_prefix + struct.pack(">I", packet.id)
 
     def accept_changed(self, packet: Packet, data: bytes) -> bytes:
         """Build an accept verdict that replaces the packet's contents with ``data``."""
-        head = attr(2, struct.pack(">II", ACCEPT, packet.id))
-        return _message(self.number, _VERDICT, attr(_MARK, bytes(4)) + attr(_BYTES, data) + head, REQUEST)
+        verdict_header = attr(2, struct.pack(">II", ACCEPT, packet.id))
+        return _message(
+            self.number,
+            _VERDICT,
+            attr(_NFQA_MARK, bytes(4)) + attr(_NFQA_PAYLOAD, data) + verdict_header,
+            REQUEST,
+        )
 
     def drop(self, packet: Packet) -> bytes:
         """Build a drop verdict for ``send``."""
-        return self._drop + struct.pack(">I", packet.id)
+        return self._drop_prefix + struct.pack(">I", packet.id)
 
     def send(self, verdicts: list[bytes]) -> None:
-        """Send verdicts to the kernel, in order."""
-        at, size = 0, 0
-        for i, one in enumerate(verdicts):
-            if size + len(one) > _AT_ONCE:
-                self._netlink.socket.send(b"".join(verdicts[at:i]))
-                at, size = i, 0
-            size += len(one)
-        if at < len(verdicts):
-            self._netlink.socket.send(b"".join(verdicts[at:]))
+        """Send verdicts to the kernel in order, in batches of limited size."""
+        batch_start, batch_size = 0, 0
+        for i, verdict in enumerate(verdicts):
+            if batch_size + len(verdict) > _MAX_SEND_BYTES:
+                self._netlink.socket.send(b"".join(verdicts[batch_start:i]))
+                batch_start, batch_size = i, 0
+            batch_size += len(verdict)
+        if batch_start < len(verdicts):
+            self._netlink.socket.send(b"".join(verdicts[batch_start:]))
 
     def close(self) -> None:
         """Close the queue, dropping any packets still in it."""
@@ -133,10 +140,12 @@ class Sender:
             4: socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.IPPROTO_RAW)
         }
         try:
-            six = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.IPPROTO_RAW)
+            ipv6_socket = socket.socket(
+                socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.IPPROTO_RAW
+            )
         except OSError:
             return  # a kernel without IPv6
-        self._sockets[6] = six
+        self._sockets[6] = ipv6_socket
 
     def send(self, packet: bytes) -> None:
         """Send a packet to the destination in its IP header, dropping it on error."""
@@ -145,22 +154,23 @@ class Sender:
             if version == 4:
                 self._sockets[4].sendto(packet, (socket.inet_ntoa(packet[16:20]), 0))
             else:
-                to = socket.inet_ntop(socket.AF_INET6, packet[24:40])
-                self._sockets[6].sendto(packet, (to, 0))
+                destination = socket.inet_ntop(socket.AF_INET6, packet[24:40])
+                self._sockets[6].sendto(packet, (destination, 0))
         except (OSError, KeyError):
             return
 
     def close(self) -> None:
         """Close the sockets."""
-        for one in self._sockets.values():
-            one.close()
+        for raw_socket in self._sockets.values():
+            raw_socket.close()
 
 
 def _message(queue: int, kind: int, body: bytes, flags: int) -> bytes:
+    """Encode an NFQUEUE netlink message for a queue."""
     return message(_SUBSYSTEM | kind, flags, struct.pack(">BBH", 0, 0, queue) + body)
 
 
 def _verdict(queue: int, code: int) -> bytes:
     """Encode a verdict that clears the class mark, without the trailing four-byte packet ID."""
-    body = attr(_MARK, bytes(4)) + attr(2, struct.pack(">II", code, 0))
+    body = attr(_NFQA_MARK, bytes(4)) + attr(2, struct.pack(">II", code, 0))
     return _message(queue, _VERDICT, body, REQUEST)[:-4]

@@ -23,7 +23,7 @@ class PacketModel:
         "_corrupt",
         "_delay_s",
         "_duplicate",
-        "_free",
+        "_idle_at",
         "_jitter_s",
         "_loss",
         "_random",
@@ -37,7 +37,7 @@ class PacketModel:
         self._delay_s, self._jitter_s, self._loss, self._duplicate = condition[:4]
         self._reorder, self._corrupt, self._rate = condition[4:]
         self._backlog_s = condition.backlog_bytes * 8 / self._rate if self._rate else 0.0
-        self._free: dict[bytes, float] = {}
+        self._idle_at: dict[bytes, float] = {}
         self.timed = bool(self._rate)
         """Whether the release time depends on a packet's link and size."""
 
@@ -59,22 +59,23 @@ class PacketModel:
 
         ``link`` identifies the link within the class. It and ``size`` (bytes) matter only with a rate limit.
         """
-        at = now
+        sent_at = now
         if self._rate:
-            at = max(now, self._free.get(link, 0.0))
-            if at - now > self._backlog_s:
+            sent_at = max(now, self._idle_at.get(link, 0.0))
+            if sent_at - now > self._backlog_s:
                 return None
-            at += size * 8 / self._rate
-            self._free[link] = at
+            sent_at += size * 8 / self._rate
+            self._idle_at[link] = sent_at
         if self._reorder and self._random() < self._reorder:
-            return at
+            return sent_at  # skip the delay, so that it overtakes earlier packets
         if self._jitter_s:
-            return at + max(0.0, self._delay_s + self._jitter_s * (2 * self._random() - 1))
-        return at + self._delay_s
+            return sent_at + max(0.0, self._delay_s + self._jitter_s * (2 * self._random() - 1))
+        return sent_at + self._delay_s
 
 
 def flip_bit(packet: bytes, random: Random) -> bytes:
     """Flip one random bit after the IP header, in the part that transport checksums cover."""
+    # An IPv6 header has a fixed size. An IPv4 header gives its size in 32-bit words.
     header_size = 40 if packet[0] >> 4 == 6 else (packet[0] & 15) * 4
     if header_size >= len(packet):
         return packet

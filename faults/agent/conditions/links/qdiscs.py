@@ -30,14 +30,14 @@ _NO_RATE_BYTES_S = 125_000_000_000
 _TICK_NS = 64
 """Traffic control counts time in units of 64 ns."""
 _BURST_S = 0.005
-_LEAST_BURST = 3_000
+_MIN_BURST_BYTES = 3_000
 _QUANTUM = 60_000
 _ETHERNET = 1
 _NETEM_PACKETS = 200_000
 """Large enough for a tenth of a second of full frames at 20 Gbit/s."""
 _FULL_FRAME = 1514
-_AT_ONCE = 128
-_ALL = 0xFFFF_FFFF
+_BATCH_SIZE = 128
+_U32_MAX = 0xFFFF_FFFF
 
 
 def class_of(number: int) -> int:
@@ -51,7 +51,7 @@ class QdiscTrees:
     def __init__(self) -> None:
         self._netlink = Netlink(buffer=1 << 20)
         self._installed: dict[int, dict[int, Impairment]] = {}
-        self._seen: dict[tuple[int, int], Qdisc] = {}
+        self._snapshot: dict[tuple[int, int], Qdisc] = {}
         """Snapshot of the qdiscs as the kernel reported them, by interface and parent."""
 
     @property
@@ -65,12 +65,14 @@ class QdiscTrees:
 
     def conflict(self, links: Collection[int]) -> str | None:
         """Return an error message if an interface has a foreign, non-default root qdisc, else None."""
-        for one in netlink.list_qdiscs(self._netlink):
-            is_foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._installed
-            if one.link in links and is_foreign:
-                hint = "left by an earlier run; `seatrial heal` removes it" if one.handle == ROOT else ""
+        for qdisc in netlink.list_qdiscs(self._netlink):
+            is_foreign = (
+                qdisc.parent == netlink.TC_ROOT and qdisc.handle and qdisc.link not in self._installed
+            )
+            if qdisc.link in links and is_foreign:
+                hint = "left by an earlier run; `seatrial heal` removes it" if qdisc.handle == ROOT else ""
                 return (
-                    f"interface {one.link} already has a qdisc ({one.kind} {one.handle >> 16:x}:), which "
+                    f"interface {qdisc.link} already has a qdisc ({qdisc.kind} {qdisc.handle >> 16:x}:), which "
                     "Seatrial does not replace" + (f" ({hint})" if hint else "")
                 )
         return None
@@ -82,20 +84,25 @@ class QdiscTrees:
         """
         for link, classes in wanted.items():
             installed = self._installed.get(link)
-            new = {n: c for n, c in classes.items() if installed is None or n not in installed}
-            if not new:
+            missing = {
+                class_number: impairment
+                for class_number, impairment in classes.items()
+                if installed is None or class_number not in installed
+            }
+            if not missing:
                 continue
             if installed is None:
                 self._transact([netlink.add_qdisc(link, "htb", _root_options(), handle=ROOT)])
                 installed = self._installed[link] = {}
-            numbers = sorted(new)
-            for at in range(0, len(numbers), _AT_ONCE):
-                for number in numbers[at : at + _AT_ONCE]:
-                    self._class(link, number, new[number])
-                    installed[number] = new[number]
+            numbers = sorted(missing)
+            for start in range(0, len(numbers), _BATCH_SIZE):
+                for number in numbers[start : start + _BATCH_SIZE]:
+                    self._add_class(link, number, missing[number])
+                    installed[number] = missing[number]
                 yield
 
-    def _class(self, link: int, number: int, condition: Impairment) -> None:
+    def _add_class(self, link: int, number: int, condition: Impairment) -> None:
+        """Add an HTB class with its leaf qdisc. If the leaf fails, delete the class and raise OSError."""
         handle = class_of(number)
         kind, options = leaf_of(condition)
         self._transact(
@@ -115,44 +122,47 @@ class QdiscTrees:
             for number in removed & installed.keys():
                 self._delete(netlink.delete_class(link, class_of(number)))
                 del installed[number]
-                self._seen.pop((link, class_of(number)), None)
+                self._snapshot.pop((link, class_of(number)), None)
 
     def remove(self, links: Collection[int] | None = None) -> None:
         """Delete the root qdiscs of ``links`` (None: all); the kernel restores its default qdisc."""
         for link in list(self._installed if links is None else links):
             if self._installed.pop(link, None) is not None:
                 self._delete(netlink.delete_qdisc(link, handle=ROOT))
-        self._seen = {key: one for key, one in self._seen.items() if key[0] in self._installed}
+        self._snapshot = {key: qdisc for key, qdisc in self._snapshot.items() if key[0] in self._installed}
 
     def snapshot(self) -> None:
         """Snapshot the current qdiscs as the reference for ``check``."""
-        self._seen = self._owned()
+        self._snapshot = self._read_owned_qdiscs()
 
     def check(self) -> dict[int, str]:
         """Describe missing or modified qdiscs, by interface index."""
         if not self._installed:
             return {}
-        installed = self._owned()
+        installed = self._read_owned_qdiscs()
         problems: dict[int, str] = {}
-        for (link, parent), one in self._seen.items():
-            now = installed.get((link, parent))
-            if now is None:
-                problems[link] = f"the {one.kind} qdisc of interface {link} is gone"
-            elif now != one:
-                problems[link] = f"the {one.kind} qdisc of interface {link} was changed by another program"
+        for (link, parent), qdisc in self._snapshot.items():
+            current = installed.get((link, parent))
+            if current is None:
+                problems[link] = f"the {qdisc.kind} qdisc of interface {link} is gone"
+            elif current != qdisc:
+                problems[link] = f"the {qdisc.kind} qdisc of interface {link} was changed by another program"
         return problems
 
     def close(self) -> None:
         """Close the netlink socket, leaving the qdiscs installed."""
         self._netlink.close()
 
-    def _owned(self) -> dict[tuple[int, int], Qdisc]:
+    def _read_owned_qdiscs(self) -> dict[tuple[int, int], Qdisc]:
+        """Read the qdiscs of the interfaces that Seatrial shapes, by (interface, parent)."""
         owned = {}
-        for one in netlink.list_qdiscs(self._netlink):
-            if one.link in self._installed:
-                root = one.parent == netlink.TC_ROOT
+        for qdisc in netlink.list_qdiscs(self._netlink):
+            if qdisc.link in self._installed:
+                is_root = qdisc.parent == netlink.TC_ROOT
                 # Ignore the root's options (they hold a packet counter) and kernel-assigned leaf handles.
-                owned[one.link, one.parent] = one._replace(options=b"") if root else one._replace(handle=0)
+                owned[qdisc.link, qdisc.parent] = (
+                    qdisc._replace(options=b"") if is_root else qdisc._replace(handle=0)
+                )
         return owned
 
     def _transact(self, messages: list[bytes]) -> None:
@@ -186,56 +196,64 @@ def delete_root(socket_: Netlink, link: int) -> str | None:
 
     Returns an error message if a foreign qdisc has the same handle, otherwise None.
     """
-    for one in netlink.list_qdiscs(socket_, link):
-        if one.parent == netlink.TC_ROOT and one.handle == ROOT:
-            if one.kind != "htb":
-                return f"interface {link} has a qdisc ({one.kind} {MAJOR:x}:) that Seatrial did not create"
+    for qdisc in netlink.list_qdiscs(socket_, link):
+        if qdisc.parent == netlink.TC_ROOT and qdisc.handle == ROOT:
+            if qdisc.kind != "htb":
+                return f"interface {link} has a qdisc ({qdisc.kind} {MAJOR:x}:) that Seatrial did not create"
             socket_.transact([netlink.delete_qdisc(link, handle=ROOT)])
     return None
 
 
 def leaf_of(condition: Impairment) -> tuple[str, bytes]:
     """Return the kind and encoded options of a class's leaf qdisc."""
-    if not any(condition[:6]):
+    if not any(condition[:6]):  # only the rate is set
         return "bfifo", u32(condition.backlog_bytes)
-    limit = _NETEM_PACKETS
+    packet_limit = _NETEM_PACKETS
     if condition.rate_bit_s:  # bandwidth-delay product plus the rate limiter's backlog
-        in_flight = (
+        in_flight_bytes = (
             condition.rate_bit_s * (condition.delay_s + condition.jitter_s) / 8 + condition.backlog_bytes
         )
-        limit = max(10, min(limit, int(in_flight / _FULL_FRAME) + 1))
-    basic = struct.pack(
+        packet_limit = max(10, min(packet_limit, int(in_flight_bytes / _FULL_FRAME) + 1))
+    # struct tc_netem_qopt: latency, limit, loss, gap, duplicate, jitter.
+    base_options = struct.pack(
         "=6I",
         _ticks(condition.delay_s),
-        limit,
+        packet_limit,
         _probability(condition.loss),
         1 if condition.reorder else 0,
         _probability(condition.duplicate),
         _ticks(condition.jitter_s),
     )
-    more = attr(3, struct.pack("=2I", _probability(condition.reorder), 0)) if condition.reorder else b""
-    more += attr(4, struct.pack("=2I", _probability(condition.corrupt), 0)) if condition.corrupt else b""
-    return "netem", basic + more
+    # TCA_NETEM_REORDER (3) and TCA_NETEM_CORRUPT (4), each a probability and a correlation.
+    attributes = attr(3, struct.pack("=2I", _probability(condition.reorder), 0)) if condition.reorder else b""
+    attributes += (
+        attr(4, struct.pack("=2I", _probability(condition.corrupt), 0)) if condition.corrupt else b""
+    )
+    return "netem", base_options + attributes
 
 
 def _root_options() -> bytes:
+    """Encode TCA_HTB_INIT: version 3, rate-to-quantum 10, and no default class."""
     return attr(2, struct.pack("=5I", 3, 10, 0, 0, 0))
 
 
 def _class_options(rate_bit_s: float) -> bytes:
-    rate = int(rate_bit_s / 8) if rate_bit_s else _NO_RATE_BYTES_S
-    rate = max(1, rate)
-    burst = max(_LEAST_BURST, rate * _BURST_S)
-    ticks = min(_ALL, int(burst / rate * 1e9 / _TICK_NS))
-    spec = struct.pack("=BBHhHI", 0, _ETHERNET, 0, 0, 0, min(rate, _ALL))
-    options = spec + spec + struct.pack("=5I", ticks, ticks, _QUANTUM, 0, 0)
-    wide = struct.pack("=Q", rate)
-    return attr(1, options) + attr(6, wide) + attr(7, wide)
+    """Encode an HTB class whose rate and ceiling are both ``rate_bit_s`` (0: effectively unlimited)."""
+    bytes_s = int(rate_bit_s / 8) if rate_bit_s else _NO_RATE_BYTES_S
+    bytes_s = max(1, bytes_s)
+    burst_bytes = max(_MIN_BURST_BYTES, bytes_s * _BURST_S)
+    burst_ticks = min(_U32_MAX, int(burst_bytes / bytes_s * 1e9 / _TICK_NS))
+    rate_spec = struct.pack("=BBHhHI", 0, _ETHERNET, 0, 0, 0, min(bytes_s, _U32_MAX))
+    options = rate_spec + rate_spec + struct.pack("=5I", burst_ticks, burst_ticks, _QUANTUM, 0, 0)
+    rate_64 = struct.pack("=Q", bytes_s)
+    return attr(1, options) + attr(6, rate_64) + attr(7, rate_64)  # TCA_HTB_PARMS, RATE64, CEIL64
 
 
 def _ticks(seconds: float) -> int:
-    return min(_ALL, round(seconds * 1e9 / _TICK_NS))
+    """Convert seconds to the time unit of traffic control, saturating at 32 bits."""
+    return min(_U32_MAX, round(seconds * 1e9 / _TICK_NS))
 
 
-def _probability(part: float) -> int:
-    return round(part * _ALL)
+def _probability(fraction: float) -> int:
+    """Scale a probability from 0 to 1 to netem's 32-bit range."""
+    return round(fraction * _U32_MAX)

@@ -41,7 +41,7 @@ _STEP_S = 0.002
 _SETTLE_S = 0.1
 """Safety margin added to a class's maximum drain time."""
 _FIRST_LEASE_S = 5.0
-_MOST_RATES = 20_000
+_MAX_RATE_LIMITED_NODES = 20_000
 
 
 class LinksReconciler:
@@ -68,43 +68,43 @@ class LinksReconciler:
         self._loop = loop
         self._nodes: Mapping[str, Node] = nodes if isinstance(nodes, Mapping) else nodes.all
         self._peers: Mapping[str, NodeLocation] = {} if isinstance(nodes, Mapping) else nodes.peers
-        self._given_ground = ground
+        self._given_interfaces = ground
         self._undo = undo
-        self._note = note
-        self._given_means = means
+        self._owner_comment = note
+        self._given_support = means
         kernel_support.start_probe()
-        self._delayer: DelayEngineClient | None = None
+        self._engine: DelayEngineClient | None = None
         self._links = Links((), ())
         self._namespaces: dict[int, ShapedNamespace] = {}
-        self._numbers: dict[Key, int] = {}
-        self._leaving: dict[int, float] = {}
+        self._class_numbers: dict[Key, int] = {}
+        self._draining: dict[int, float] = {}
         """Replaced classes that may still hold packets, with the time by which each has drained."""
-        self._next = 1
-        self._alive_until = 0.0
-        self._work: Iterator[None] | None = None
+        self._next_class = 1
+        self._lease_expiry = 0.0
+        self._current_change: Iterator[None] | None = None
         self._finished: list[tuple[Done, list[str]]] = []
         self._opening: set[int] = set()
-        self._broken: dict[int, str] = {}
+        self._bind_errors: dict[int, str] = {}
         """Errors by namespace inode, for namespaces whose queues the engine could not bind."""
-        self._trouble: list[str] = []
+        self._update_errors: list[str] = []
         self._timer: Timer | None = None
 
     @cached_property
-    def _means(self) -> kernel_support.ShapingSupport:
-        return self._given_means or kernel_support.shaping_support()
+    def _support(self) -> kernel_support.ShapingSupport:
+        return self._given_support or kernel_support.shaping_support()
 
     @cached_property
-    def _netem(self) -> bool:
-        return self._means.mechanism == kernel_support.NETEM
+    def _uses_netem(self) -> bool:
+        return self._support.mechanism == kernel_support.NETEM
 
     @cached_property
-    def _ground(self) -> InterfaceSource:
-        return self._given_ground or LabInterfaces()
+    def _interfaces(self) -> InterfaceSource:
+        return self._given_interfaces or LabInterfaces()
 
     @cached_property
     def _hook(self) -> NetfilterHook:
-        queue = "" if self._netem else self._means.queue
-        return choose_hook(self._ground, netem=self._netem, queue=queue, note=self._note)
+        queue = "" if self._uses_netem else self._support.queue
+        return choose_hook(self._interfaces, netem=self._uses_netem, queue=queue, note=self._owner_comment)
 
     def prepare(self, wanted: Any) -> Links:
         """Validate the impairments and open the affected namespaces; see ``Reconciler.prepare``."""
@@ -114,106 +114,131 @@ class LinksReconciler:
         for name in links.names:
             if name not in self._nodes and name not in self._peers:
                 raise LookupError(f"there is no node {name!r}")
-        if not self._means.mechanism:
-            raise ValueError(self._means.unsupported_message)
-        if not self._netem and self._delayer is None:
-            self._delayer = DelayEngineClient(self._loop)
-        own_rates = sum(len(links.blocks[i]) for i, _, c in links.shaped if c.rate_bit_s)
-        if self._netem and own_rates > _MOST_RATES:
+        if not self._support.mechanism:
+            raise ValueError(self._support.unsupported_message)
+        if not self._uses_netem and self._engine is None:
+            self._engine = DelayEngineClient(self._loop)
+        rate_limited_count = sum(
+            len(links.blocks[from_block])
+            for from_block, _, impairment in links.shaped
+            if impairment.rate_bit_s
+        )
+        if self._uses_netem and rate_limited_count > _MAX_RATE_LIMITED_NODES:
             raise ValueError(
-                f"at most {_MOST_RATES} nodes on this host can have their own bandwidth limit, not "
-                f"{own_rates}"
+                f"at most {_MAX_RATE_LIMITED_NODES} nodes on this host can have their own bandwidth limit, not "
+                f"{rate_limited_count}"
             )
-        if not self._ground.central:
-            locations = {name: self._where(name) for name in links.names}
+        if not self._interfaces.central:
+            locations = {name: self._location_of(name) for name in links.names}
             reject_indistinguishable(
-                {n: p.inode for n, p in locations.items()}, {n: p.addresses for n, p in locations.items()}
+                {node: location.inode for node, location in locations.items()},
+                {node: location.addresses for node, location in locations.items()},
             )
-        if self._netem and not self._means.mixes:
-            reject_mixed_duplication(links, by_source=self._ground.central)
-        for name in self._shapers(links):
+        if self._uses_netem and not self._support.mixes:
+            reject_mixed_duplication(links, by_source=self._interfaces.central)
+        for name in self._shaping_nodes(links):
             if shaped := self._shaped_namespace(name):
-                self._require_unowned(links.receivers if self._ground.central else [name], shaped)
+                self._require_unowned(links.receivers if self._interfaces.central else [name], shaped)
         return links
 
     def _require_unowned(self, names: list[str], shaped: ShapedNamespace) -> None:
         """Raise ValueError if a table or root qdisc that this run did not create is in the way."""
-        why = shaped.rules.conflict()
-        if shaped.trees is not None and not why:
-            ends = {end.link for name in names for end in self._ground.ends(self._nodes[name])}
-            why = shaped.trees.conflict(ends)
-        if why:
-            raise ValueError(f"links{self._node_suffix(shaped)}: {why}")
+        error = shaped.rules.conflict()
+        if shaped.trees is not None and not error:
+            interfaces = {
+                interface.link for name in names for interface in self._interfaces.ends(self._nodes[name])
+            }
+            error = shaped.trees.conflict(interfaces)
+        if error:
+            raise ValueError(f"links{self._node_suffix(shaped)}: {error}")
 
-    def _shapers(self, links: Links) -> list[str]:
+    def _shaping_nodes(self, links: Links) -> list[str]:
         """Return the local nodes in whose namespaces traffic must be shaped.
 
         These are the senders with netem and the receivers with NFQUEUE. With the local driver, any one node
         identifies the routing namespace. Nodes on other hosts are handled by their own agents.
         """
-        if self._ground.central:
+        if self._interfaces.central:
             return links.names[:1]
-        used = {i if self._netem else j for i, j, _ in links.shaped}
-        return [name for i in sorted(used) for name in links.blocks[i] if name in self._nodes]
+        used = {from_block if self._uses_netem else to_block for from_block, to_block, _ in links.shaped}
+        return [name for block in sorted(used) for name in links.blocks[block] if name in self._nodes]
 
     # --- applying a change
 
     def hold(self, wanted: Any, prepared: Links, since: float, done: Done) -> None:
         """Apply the impairments; see ``Reconciler.hold``."""
         self._links = prepared
-        self._trouble = []
-        if self._delayer and self._delayer.ended and prepared.shaped:
+        self._update_errors = []
+        if self._engine and self._engine.ended and prepared.shaped:
             self._restart_engine()
         self._apply(done, rebuild=True)
 
     def _restart_engine(self) -> None:
         """Restart the delay engine after it has exited."""
-        self._delayer = DelayEngineClient(self._loop)
-        self._broken.clear()
+        self._engine = DelayEngineClient(self._loop)
+        self._bind_errors.clear()
         for shaped in self._namespaces.values():
             self._serve(shaped)
-        self._delayer.classes({n: key[0] for key, n in self._numbers.items()})
+        self._engine.classes({number: impairment for (impairment, _), number in self._class_numbers.items()})
 
     def _apply(self, done: Done, *, rebuild: bool) -> None:
-        for _ in self._work or ():  # finish any change in progress without yielding to the loop
+        """Start applying the desired impairments. ``rebuild`` also rewrites layouts that are unchanged."""
+        for _ in self._current_change or ():  # finish any change in progress without yielding to the loop
             pass
-        self._work = self._change(done, rebuild)
-        self._continue(self._work)
+        self._current_change = self._change_steps(done, rebuild)
+        self._continue(self._current_change)
 
-    def _continue(self, work: Iterator[None]) -> None:
-        until = now() + _STEP_S
-        for _ in work:
-            if now() > until:
-                self._loop.after(0, partial(self._continue, work))
+    def _continue(self, steps: Iterator[None]) -> None:
+        """Run a change's steps for one time slice, and leave the rest to the event loop's next turn."""
+        slice_end = now() + _STEP_S
+        for _ in steps:
+            if now() > slice_end:
+                self._loop.after(0, partial(self._continue, steps))
                 return
-        if self._work is work:
-            self._work = None
+        if self._current_change is steps:
+            self._current_change = None
 
-    def _change(self, done: Done, rebuild: bool) -> Iterator[None]:
+    def _change_steps(self, done: Done, rebuild: bool) -> Iterator[None]:
+        """Apply the desired impairments to every namespace, yielding between steps.
+
+        Classes that are no longer needed are left to drain. ``done`` receives the error messages.
+        """
         problems: list[str] = []
-        former, self._numbers = self._numbers, {}
-        layouts = self._lay_out(former, problems)
-        conditions = {n: key[0] for key, n in self._numbers.items()}
-        if self._delayer:
-            self._delayer.classes({n: c for n, c in conditions.items() if n not in former.values()})
+        previous_numbers, self._class_numbers = self._class_numbers, {}
+        layouts = self._lay_out(previous_numbers, problems)
+        impairments = {
+            class_number: impairment for (impairment, _), class_number in self._class_numbers.items()
+        }
+        if self._engine:
+            self._engine.classes(
+                {
+                    class_number: condition
+                    for class_number, condition in impairments.items()
+                    if class_number not in previous_numbers.values()
+                }
+            )
         for shaped, layout in layouts:
             if not (rebuild or layout != shaped.layout):
                 continue
-            classes = {n: conditions[n] for n in set(layout.classes.values())}
+            classes = {
+                class_number: impairments[class_number] for class_number in set(layout.classes.values())
+            }
             try:
                 if classes:
-                    if why := shaped.rules.conflict():
-                        raise OSError(why)
-                    links = self._on_links(shaped, classes) if shaped.trees is not None else {}
-                    shaped.note(links)
-                    yield from shaped.add_classes(links)
+                    if error := shaped.rules.conflict():
+                        raise OSError(error)
+                    classes_by_interface = (
+                        self._classes_by_interface(shaped, classes) if shaped.trees is not None else {}
+                    )
+                    shaped.note(classes_by_interface)
+                    yield from shaped.add_classes(classes_by_interface)
                 shaped.commit(layout, classes, now())
             except OSError as problem:
                 problems.append(f"links{self._node_suffix(shaped)}: {problem.strerror or problem}")
             yield
-        for key, number in former.items():
-            if key not in self._numbers:
-                self._leaving[number] = now() + key[0].longest_s + _SETTLE_S
+        for key, number in previous_numbers.items():
+            if key not in self._class_numbers:
+                self._draining[number] = now() + key[0].longest_s + _SETTLE_S
         self._release_idle()
         self._finished.append((done, problems))
         self._run_callbacks()
@@ -224,15 +249,15 @@ class LinksReconciler:
             return
         finished, self._finished = self._finished, []
         for done, problems in finished:
-            done([*problems, *(f"links: {why}" for why in self._broken.values())])
+            done([*problems, *(f"links: {error}" for error in self._bind_errors.values())])
 
     def _lay_out(
-        self, former: Mapping[Key, int], problems: list[str]
+        self, previous_numbers: Mapping[Key, int], problems: list[str]
     ) -> list[tuple[ShapedNamespace, Layout]]:
         """Assign class numbers and compute the layout of each namespace that is or will be shaped."""
-        number = partial(self._number, former)
+        class_number_of = partial(self._class_number, previous_numbers)
         names_by_inode: dict[int, list[str]] = {}
-        for name in self._shapers(self._links):
+        for name in self._shaping_nodes(self._links):
             try:
                 shaped = self._shaped_namespace(name)
             except OSError as problem:
@@ -245,50 +270,65 @@ class LinksReconciler:
             names = names_by_inode.get(inode)
             if names is None:
                 layout = Layout({}, {})
-            elif self._ground.central:
-                layout = lay_out_all(self._links, self._addresses, number, by_source=self._netem)
+            elif self._interfaces.central:
+                layout = lay_out_all(
+                    self._links, self._addresses, class_number_of, by_source=self._uses_netem
+                )
             else:
                 shaped.names = names
-                layout = lay_out_of(self._links, self._addresses, number, names, sending=self._netem)
+                layout = lay_out_of(
+                    self._links, self._addresses, class_number_of, names, sending=self._uses_netem
+                )
             layouts.append((shaped, layout))
         return layouts
 
-    def _on_links(
+    def _classes_by_interface(
         self, shaped: ShapedNamespace, classes: Mapping[int, Impairment]
     ) -> dict[int, dict[int, Impairment]]:
         """Return the traffic classes that each interface needs, by interface index."""
-        if not self._ground.central:
-            ends = {end.link for name in shaped.names for end in self._ground.ends(self._nodes[name])}
-            return {link: dict(classes) for link in ends}
+        if not self._interfaces.central:
+            interfaces = {
+                interface.link
+                for name in shaped.names
+                for interface in self._interfaces.ends(self._nodes[name])
+            }
+            return {link: dict(classes) for link in interfaces}
         impairments: dict[int, dict[int, Impairment]] = {}
-        for i, j, condition in self._links.shaped:
-            owners = self._links.blocks[i] if condition.rate_bit_s else [""]
-            numbers = [self._numbers[condition, owner] for owner in owners]
-            for target in self._links.blocks[j]:
-                for end in self._ground.ends(self._nodes[target]):
-                    impairments.setdefault(end.link, {}).update(dict.fromkeys(numbers, condition))
+        for from_block, to_block, condition in self._links.shaped:
+            # A rate limit has one class for each sender. Other impairments share one, without an owner.
+            owners = self._links.blocks[from_block] if condition.rate_bit_s else [""]
+            class_numbers = [self._class_numbers[condition, owner] for owner in owners]
+            for target in self._links.blocks[to_block]:
+                for interface in self._interfaces.ends(self._nodes[target]):
+                    impairments.setdefault(interface.link, {}).update(dict.fromkeys(class_numbers, condition))
         return impairments
 
     def _addresses(self, name: str) -> list[bytes]:
-        return pack(self._where(name).addresses)
+        return pack(self._location_of(name).addresses)
 
-    def _where(self, name: str) -> Location:
+    def _location_of(self, name: str) -> Location:
+        """Return the location of a local node or a peer."""
         return self._nodes[name].place if name in self._nodes else self._peers[name]
 
-    def _number(self, former: Mapping[Key, int], key: Key) -> int:
+    def _class_number(self, previous_numbers: Mapping[Key, int], key: Key) -> int:
         """Return the key's existing class number, or allocate one that is not in use or draining."""
-        if key not in self._numbers:
-            self._numbers[key] = former[key] if key in former else self._fresh(former)
-        return self._numbers[key]
+        if key not in self._class_numbers:
+            self._class_numbers[key] = (
+                previous_numbers[key]
+                if key in previous_numbers
+                else self._allocate_class_number(previous_numbers)
+            )
+        return self._class_numbers[key]
 
-    def _fresh(self, former: Mapping[Key, int]) -> int:
-        used = {*former.values(), *self._numbers.values(), *self._leaving}
+    def _allocate_class_number(self, previous_numbers: Mapping[Key, int]) -> int:
+        """Return an unused class number, searching cyclically from the last one allocated."""
+        used = {*previous_numbers.values(), *self._class_numbers.values(), *self._draining}
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
             self._release_idle(float("inf"))
-            used -= used - {*former.values(), *self._numbers.values()}
-        while self._next in used:
-            self._next = self._next % LAST_CLASS + 1
-        return self._next
+            used -= used - {*previous_numbers.values(), *self._class_numbers.values()}
+        while self._next_class in used:
+            self._next_class = self._next_class % LAST_CLASS + 1
+        return self._next_class
 
     # --- namespaces
 
@@ -297,66 +337,71 @@ class LinksReconciler:
 
         Returns None while the node has no namespace. Raises OSError.
         """
-        namespace = self._namespace(name)
+        namespace = self._namespace_fd(name)
         if namespace < 0:
             return None
         inode = os.fstat(namespace).st_ino
         if inode not in self._namespaces:
-            shaped = ShapedNamespace(namespace, self._hook, netem=self._netem, undo=self._undo)
+            shaped = ShapedNamespace(namespace, self._hook, netem=self._uses_netem, undo=self._undo)
             shaped.names = [name]
-            left = self._alive_until - now()
-            shaped.rules.renew(left if left > 0 else _FIRST_LEASE_S, now())
+            remaining_s = self._lease_expiry - now()
+            shaped.rules.renew(remaining_s if remaining_s > 0 else _FIRST_LEASE_S, now())
             self._namespaces[inode] = shaped
             self._serve(shaped)
         return self._namespaces[inode]
 
-    def _namespace(self, name: str) -> int:
+    def _namespace_fd(self, name: str) -> int:
+        """Return the descriptor of the namespace in which a node's links are shaped; -1 if it has none."""
         node = self._nodes[name]
-        return self._ground.ends(node)[0].namespace if self._ground.central else node.place.namespace
+        return self._interfaces.ends(node)[0].namespace if self._interfaces.central else node.place.namespace
 
     def _serve(self, shaped: ShapedNamespace) -> None:
-        """Have the packet delay process serve the NFQUEUE queues of a network namespace."""
-        if self._delayer and (namespace := self._namespace(shaped.names[0])) >= 0:
+        """Have the delay engine serve the NFQUEUE queues of a network namespace."""
+        if self._engine and (namespace := self._namespace_fd(shaped.names[0])) >= 0:
             self._opening.add(shaped.inode)
-            self._delayer.open(str(shaped.inode), namespace, partial(self._opened, shaped.inode))
+            self._engine.open(str(shaped.inode), namespace, partial(self._on_queues_opened, shaped.inode))
 
-    def _opened(self, inode: int, error: str | None) -> None:
+    def _on_queues_opened(self, inode: int, error: str | None) -> None:
+        """Record the engine's reply to ``open``, which finished changes may be waiting for."""
         self._opening.discard(inode)
         if error is not None:
-            self._broken[inode] = error
+            self._bind_errors[inode] = error
         self._run_callbacks()
 
     def _node_suffix(self, shaped: ShapedNamespace) -> str:
-        return "" if self._ground.central else f" of {', '.join(shaped.names)}"
+        """Return " of NODES" for error messages, or nothing for the namespace that routes all nodes."""
+        return "" if self._interfaces.central else f" of {', '.join(shaped.names)}"
 
     def _release_idle(self, before: float | None = None) -> None:
         """Delete drained classes, clean up idle namespaces, and set a timer for the remaining classes."""
         until = now() if before is None else before
-        expired = {n for n, at in self._leaving.items() if at <= until}
+        expired = {class_number for class_number, drained_at in self._draining.items() if drained_at <= until}
         for number in expired:
-            del self._leaving[number]
-        if self._delayer:
-            self._delayer.forget(expired)
+            del self._draining[number]
+        if self._engine:
+            self._engine.forget(expired)
         for shaped in self._namespaces.values():
             shaped.drop(expired)
-        for shaped in [p for p in self._namespaces.values() if p.idle and not self._leaving]:
-            if self._ground.central:
+        for shaped in [
+            namespace for namespace in self._namespaces.values() if namespace.idle and not self._draining
+        ]:
+            if self._interfaces.central:
                 shaped.remove_if_idle()
             else:
-                self._leave(shaped)
+                self._release_namespace(shaped)
         if self._timer:
             self._timer.cancel()
         self._timer = (
-            self._loop.at(min(self._leaving.values()), self._release_idle) if self._leaving else None
+            self._loop.at(min(self._draining.values()), self._release_idle) if self._draining else None
         )
 
-    def _leave(self, shaped: ShapedNamespace) -> None:
+    def _release_namespace(self, shaped: ShapedNamespace) -> None:
         """Remove all shaping from a namespace and release it."""
-        self._broken.pop(shaped.inode, None)
+        self._bind_errors.pop(shaped.inode, None)
         with contextlib.suppress(OSError):
             shaped.clear()
-        if self._delayer:
-            self._delayer.shut(str(shaped.inode))
+        if self._engine:
+            self._engine.shut(str(shaped.inode))
         shaped.close()
         del self._namespaces[shaped.inode]
 
@@ -368,35 +413,37 @@ class LinksReconciler:
 
     def follow_peers(self) -> None:
         """Rebuild the packet classification after an address change."""
-        if not self._namespaces or self._ground.central:
+        if not self._namespaces or self._interfaces.central:
             return
-        inhabited = {n.place.inode for n in self._nodes.values()}
-        for shaped in [p for p in self._namespaces.values() if p.inode not in inhabited]:
-            self._leave(shaped)
+        occupied_inodes = {node.place.inode for node in self._nodes.values()}
+        for shaped in [
+            namespace for namespace in self._namespaces.values() if namespace.inode not in occupied_inodes
+        ]:
+            self._release_namespace(shaped)
         if self._links.shaped:
             self._apply(self._save_errors, rebuild=False)
 
     def _save_errors(self, problems: list[str]) -> None:
         """Save the errors of an automatic update for ``find_drift`` to report."""
-        self._trouble = problems
+        self._update_errors = problems
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report engine failures and modified rules or qdiscs; see ``Reconciler.find_drift``."""
-        drift: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
-        if self._delayer and (wrong := self._delayer.check(now)):
-            drift[None] = wrong
+        drift: dict[str | None, str] = {None: "; ".join(self._update_errors)} if self._update_errors else {}
+        if self._engine and (error := self._engine.check(now)):
+            drift[None] = error
         for shaped in self._namespaces.values():
             try:
-                wrong = shaped.check(now)
+                error = shaped.check(now)
             except OSError as problem:
-                wrong = f"the traffic shaping state cannot be read back: {problem}"
-            if wrong:
-                drift[None if self._ground.central else shaped.names[0]] = wrong
+                error = f"the traffic shaping state cannot be read back: {problem}"
+            if error:
+                drift[None if self._interfaces.central else shaped.names[0]] = error
         return drift
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``."""
-        self._alive_until = now + seconds
+        self._lease_expiry = now + seconds
         for shaped in self._namespaces.values():
             with contextlib.suppress(OSError):  # ``find_drift`` reports a missing table
                 shaped.rules.renew(seconds, now)
@@ -404,14 +451,14 @@ class LinksReconciler:
     def capabilities(self) -> Mapping[str, Any]:
         """Report support for netem, HTB and NFQUEUE, and the chosen mechanism (empty if none)."""
         support = kernel_support.shaping_support()
-        parts = {"netem": support.netem, "htb": support.htb, "nfqueue": support.nfqueue}
-        return {**{name: why or True for name, why in parts.items()}, "links": support.mechanism}
+        errors = {"netem": support.netem, "htb": support.htb, "nfqueue": support.nfqueue}
+        return {**{name: error or True for name, error in errors.items()}, "links": support.mechanism}
 
     def close(self) -> None:
         """Remove all impairments. Never raises."""
         for shaped in list(self._namespaces.values()):
-            self._leave(shaped)
+            self._release_namespace(shaped)
         if self._timer:
             self._timer.cancel()
-        if self._delayer:
-            self._delayer.close()
+        if self._engine:
+            self._engine.close()

@@ -33,9 +33,9 @@ class ShapedNamespace:
         self.inode = os.fstat(namespace).st_ino
         self.layout = Layout({}, {})
         self.names: list[str] = []
-        self._spot = spot
+        self._hook = spot
         self._undo = undo
-        self._noted: dict[int, set[int]] = {}
+        self._links_by_record: dict[int, set[int]] = {}
         with in_namespace(namespace):
             self.rules = Rules(spot)
             self.trees = QdiscTrees() if netem else None
@@ -49,12 +49,16 @@ class ShapedNamespace:
         """Write an undo record for the table and these interfaces' root qdiscs. Raises OSError."""
         if self._undo is None:
             return
-        new = set(links) - set().union(*self._noted.values())
-        if new or not self._noted:
-            number = self._undo.record_undo(
-                "shape", netns=self.inode, note=self._spot.note, family=self._spot.family, links=sorted(new)
+        unrecorded_links = set(links) - set().union(*self._links_by_record.values())
+        if unrecorded_links or not self._links_by_record:
+            record_number = self._undo.record_undo(
+                "shape",
+                netns=self.inode,
+                note=self._hook.note,
+                family=self._hook.family,
+                links=sorted(unrecorded_links),
             )
-            self._noted[number] = new
+            self._links_by_record[record_number] = unrecorded_links
 
     def add_classes(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
         """Create missing classes (by interface and number), yielding between batches. Raises OSError."""
@@ -67,10 +71,12 @@ class ShapedNamespace:
             yield from self.trees.add(wanted)
         except OSError as problem:
             # If the kernel allows no other netem beside a duplicating one, delete the old classes first.
-            old = {n for link in wanted for n in self.trees.classes(link) if n not in wanted[link]}
-            if problem.errno != errno.EINVAL or not old:
+            obsolete = {
+                number for link in wanted for number in self.trees.classes(link) if number not in wanted[link]
+            }
+            if problem.errno != errno.EINVAL or not obsolete:
                 raise
-            self.trees.drop(old)
+            self.trees.drop(obsolete)
             yield from self.trees.add(wanted)
 
     def commit(self, layout: Layout, classes: Mapping[int, Impairment], now: float) -> None:
@@ -83,10 +89,10 @@ class ShapedNamespace:
             self.layout = layout
             return
         if self.trees is not None:
-            handles = {key: class_of(n) for key, n in layout.classes.items()}
+            handles = {key: class_of(number) for key, number in layout.classes.items()}
             self.rules.commit(Layout(layout.groups, handles), frozenset(), now)
         else:
-            per_packet = frozenset(n for n, c in classes.items() if c.per_packet)
+            per_packet = frozenset(number for number, impairment in classes.items() if impairment.per_packet)
             self.rules.commit(layout, per_packet, now)
         self.layout = layout
         if self.trees is not None:
@@ -121,7 +127,7 @@ class ShapedNamespace:
     def close(self) -> None:
         """Discard the undo records and release the namespace. Call only after ``clear``."""
         if self._undo is not None:
-            for number in self._noted:
+            for number in self._links_by_record:
                 self._undo.done(number)
         self.rules.close()
         if self.trees is not None:

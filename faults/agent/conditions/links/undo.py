@@ -14,7 +14,7 @@ from faults.agent.kernel.netlink import Netlink
 
 
 def undo_shape(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``links`` (indices).
+    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``netlink_client`` (indices).
 
     Returns None on success, otherwise a description of what remains. Namespace inodes are reused, so if the
     table has another owner's comment, the root qdiscs are treated as that owner's too.
@@ -24,18 +24,18 @@ def undo_shape(record: Mapping[str, Any]) -> str | None:
         return None  # its tables and qdiscs were destroyed with it
     try:
         with in_namespace(namespace):
-            rules, links = nft.Nft(), Netlink(buffer=1 << 20)
+            nft_client, netlink_client = nft.Nft(), Netlink(buffer=1 << 20)
     finally:
         os.close(namespace)
     family = int(record["family"])
     try:
-        owner = rules.table_comment(TABLE, family=family)
+        owner = nft_client.table_comment(TABLE, family=family)
         if owner not in (None, record["note"]):
             return None
         if owner is not None:
-            rules.commit([nft.delete_table(TABLE, family=family)])
-        errors = [delete_root(links, int(link)) for link in record["links"]]
+            nft_client.commit([nft.delete_table(TABLE, family=family)])
+        errors = [delete_root(netlink_client, int(link)) for link in record["links"]]
     finally:
-        rules.close()
-        links.close()
+        nft_client.close()
+        netlink_client.close()
     return "; ".join(error for error in errors if error) or None

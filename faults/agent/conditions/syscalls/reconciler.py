@@ -38,10 +38,10 @@ class SyscallReconciler:
 
     def __init__(self, host: Host) -> None:
         self._loop, self._emit, self._nodes = host.loop, host.emit, host.nodes
-        self._counts: dict[str, dict[_Rule, int]] = {}
+        self._match_counts: dict[str, dict[_Rule, int]] = {}
         """Each node's active rules, crash points first, with the number of calls that matched."""
-        self._held: dict[Call, tuple[str, _Rule]] = {}
-        self._crashed: set[int] = set()
+        self._held_calls: dict[Call, tuple[str, _Rule]] = {}
+        self._crashed_listeners: set[int] = set()
         """Listeners whose processes are being killed. None of their calls may complete."""
         self._bypasses: dict[tuple[str, _Rule], BypassWatch] = {}
         self._logs = LogWatch(host.loop, self._on_lines)
@@ -50,9 +50,12 @@ class SyscallReconciler:
 
     def prepare(self, wanted: Any) -> dict[str, list[_Rule]]:
         """Parse the rules. Raises ValueError or LookupError."""
-        return {name: [self._read(name, raw) for raw in rules] for name, rules in (wanted or {}).items()}
+        return {
+            name: [self._parse_rule(name, raw) for raw in rules] for name, rules in (wanted or {}).items()
+        }
 
-    def _read(self, name: str, raw: Mapping[str, Any]) -> _Rule:
+    def _parse_rule(self, name: str, raw: Mapping[str, Any]) -> _Rule:
+        """Parse and validate one rule for a node. Raises LookupError or ValueError."""
         if name not in self._nodes.all:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
@@ -61,12 +64,12 @@ class SyscallReconciler:
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
         elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.found:
             raise ValueError(f"{name} was not started with system call interception")
-        numbers = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
+        nth_delay_and_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
         rule = _Rule(
             raw["do"],
             raw.get("call", "fsync"),
             str(raw.get("files", "*")),
-            *numbers,
+            *nth_delay_and_id,
             str(raw.get("text", "")),
         )
         if (
@@ -81,41 +84,55 @@ class SyscallReconciler:
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Replace the rules, and release the calls that ended rules were holding."""
-        before = self._counts
-        self._counts = {
-            name: {r: before.get(name, {}).get(r, 0) for r in sorted(rules, key=lambda r: r.do in _EFFECTS)}
+        previous = self._match_counts
+        self._match_counts = {
+            name: {
+                active_rule: previous.get(name, {}).get(active_rule, 0)
+                for active_rule in sorted(rules, key=lambda active_rule: active_rule.do in _EFFECTS)
+            }
             for name, rules in prepared.items()
         }
         self._watch_bypasses()
-        for call, (name, rule) in list(self._held.items()):
-            if rule not in self._counts.get(name, ()):
+        for call, (name, rule) in list(self._held_calls.items()):
+            if rule not in self._match_counts.get(name, ()):
                 self._release(call)
-        for name, counts in before.items():
-            for rule in counts.keys() - self._counts.get(name, {}).keys():
+        for name, counts in previous.items():
+            for rule in counts.keys() - self._match_counts.get(name, {}).keys():
                 if rule.do == "pause":
                     self._nodes.suspended.discard(name)
                 event_name = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
-                why = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
+                detail = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
                 if rule.call == "log":
-                    why = f"{counts[rule]} log lines contained {rule.text!r}"
-                self._emit("storage", node=name, what=event_name, verified=True, why=why)
+                    detail = f"{counts[rule]} log lines contained {rule.text!r}"
+                self._emit("storage", node=name, what=event_name, verified=True, why=detail)
         done(self._follow_logs())
 
     def _watch_bypasses(self) -> None:
         """Start watching for writes that bypass new fsync faults, and report those of ended faults."""
-        active = {(name, r) for name, rules in self._counts.items() for r in rules if r.do in _EFFECTS}
+        active = {
+            (name, active_rule)
+            for name, rules in self._match_counts.items()
+            for active_rule in rules
+            if active_rule.do in _EFFECTS
+        }
         for name, rule in self._bypasses.keys() - active:
             for file in self._bypasses.pop((name, rule)).files()[:1]:
-                why = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
-                self._emit("storage", node=name, what="fsync", verified=None, why=why, file=file)
-        new = active - self._bypasses.keys()
-        members = self._nodes.members(self._nodes[name] for name, _ in new) if new else {}
-        for name, rule in new:
-            data, pids = os.path.realpath(str(self._nodes[name].spec.data)), [m.pid for m in members[name]]
-            self._bypasses[name, rule] = BypassWatch(data, rule.files, pids)
+                detail = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
+                self._emit("storage", node=name, what="fsync", verified=None, why=detail, file=file)
+        started = active - self._bypasses.keys()
+        members = self._nodes.members(self._nodes[name] for name, _ in started) if started else {}
+        for name, rule in started:
+            data_folder, pids = (
+                os.path.realpath(str(self._nodes[name].spec.data)),
+                [member.pid for member in members[name]],
+            )
+            self._bypasses[name, rule] = BypassWatch(data_folder, rule.files, pids)
 
     def _follow_logs(self) -> list[str]:
-        names = [name for name, rules in self._counts.items() if any(r.call == "log" for r in rules)]
+        """Watch the logs of exactly those nodes that have a log rule, and return any errors."""
+        names = [
+            name for name, rules in self._match_counts.items() if any(rule.call == "log" for rule in rules)
+        ]
         try:
             self._logs.follow({name: str(self._nodes[name].spec.log) for name in names})
         except OSError as problem:
@@ -123,7 +140,8 @@ class SyscallReconciler:
         return []
 
     def _on_lines(self, name: str, lines: bytes) -> None:
-        node, counts = self._nodes[name], self._counts.get(name, {})
+        """Count a node's new log lines that match its log rules, and crash it at a rule's nth match."""
+        node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
             text = rule.text.encode(errors="replace")
             if rule.call == "log" and counts[rule] < rule.nth and not node.unwanted and text in lines:
@@ -132,9 +150,10 @@ class SyscallReconciler:
                     self._crash(node, rule, f"after log line {rule.nth} with {rule.text!r}")
 
     def _on_call(self, name: str, call: Call) -> None:
-        if call.listener in self._crashed:
+        """Count an intercepted call against the node's rules, then crash, impair or allow it."""
+        if call.listener in self._crashed_listeners:
             return
-        node, counts = self._nodes[name], self._counts.get(name, {})
+        node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
             if (watch := self._bypasses.get((name, rule))) and call.name.startswith("open"):
                 watch.add(call.paths())
@@ -147,7 +166,7 @@ class SyscallReconciler:
                 self._crash(node, rule, f"in {rule.call} call {rule.nth}, on {file}", file=file)
                 break
             if rule.do in _CRASHES and counts[rule] == rule.nth:
-                self._crashed.add(call.listener)
+                self._crashed_listeners.add(call.listener)
                 self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
                 return
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
@@ -157,6 +176,7 @@ class SyscallReconciler:
         call.reply()
 
     def _crash(self, node: Node, rule: _Rule, point: str, **details: str) -> None:
+        """Pause or kill the node, with a power loss if the rule says so, and report the crash point."""
         if rule.do == POWER_LOSS:
             self._nodes.disks.record_outside_writes([node])
             self._nodes.storage.request(node, [{"do": POWER_LOSS}])
@@ -164,28 +184,33 @@ class SyscallReconciler:
             self._nodes.suspend(node)
         else:
             self._nodes.restart([node.name], "kill", False, now())
-        why = f"{'paused' if rule.do == 'pause' else 'crashed'} {point}"
-        self._emit("storage", node=node.name, what="crash_point", verified=True, why=why, **details)
+        detail = f"{'paused' if rule.do == 'pause' else 'crashed'} {point}"
+        self._emit("storage", node=node.name, what="crash_point", verified=True, why=detail, **details)
 
     def _impair(self, name: str, rule: _Rule, call: Call, file: str) -> None:
+        """Fail a sync call with EIO, or hold it back. Report the first call that the rule affects."""
         if rule.do != "fail":
-            self._held[call] = name, rule
+            self._held_calls[call] = name, rule
         elif not call.reply(errno.EIO):
-            self._counts[name][rule] -= 1
+            self._match_counts[name][rule] -= 1  # the error was not delivered, so the call does not count
             return
         if rule.do == "delay":
             self._loop.after(rule.delay_s, partial(self._release, call))
-        if self._counts[name][rule] == rule.nth:
-            why = f"{call.name} of {file} {_EFFECTS[rule.do]}"
-            self._emit("storage", node=name, what="fsync", verified=True, why=why, file=file)
+        if self._match_counts[name][rule] == rule.nth:
+            detail = f"{call.name} of {file} {_EFFECTS[rule.do]}"
+            self._emit("storage", node=name, what="fsync", verified=True, why=detail, file=file)
 
     def _release(self, call: Call) -> None:
-        if self._held.pop(call, None) and call.listener not in self._crashed:
+        """Let a held call proceed, unless its process is being killed."""
+        if self._held_calls.pop(call, None) and call.listener not in self._crashed_listeners:
             call.reply()
 
     def _on_close(self, listener: int) -> None:
-        self._crashed.discard(listener)
-        self._held = {call: held for call, held in self._held.items() if call.listener != listener}
+        """Forget a closed seccomp listener and its held calls."""
+        self._crashed_listeners.discard(listener)
+        self._held_calls = {
+            call: held for call, held in self._held_calls.items() if call.listener != listener
+        }
 
     def follow(self, node: Node) -> None:
         """Do nothing: new processes install or inherit the filter."""
@@ -210,23 +235,28 @@ class SyscallReconciler:
 
 
 def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
+    """Return the name of the data file on which a call matches the rule, or None.
+
+    A call that syncs the whole file system gives ``"."``.
+    """
     # A crash point counts one system call. An fsync fault stands for the disk, so it affects all sync calls.
     applies = call.name in SYNC_CALLS if rule.do in _EFFECTS else call.name.startswith(rule.call)
     if not applies or not node.spec.data:
         return None
-    data = os.path.realpath(node.spec.data)
+    data_folder = os.path.realpath(node.spec.data)
     if call.name == "sync":
         return None if rule.do == "fail" else "."  # sync(2) cannot fail
     if call.name == "syncfs":
-        return "." if any(_same_file_system(path, data) for path in call.paths()) else None
-    return next(filter(None, (matching_name(path, data, rule.files) for path in call.paths())), None)
+        return "." if any(_same_file_system(path, data_folder) for path in call.paths()) else None
+    return next(filter(None, (matching_name(path, data_folder, rule.files) for path in call.paths())), None)
 
 
-def _same_file_system(path: str, data: str) -> bool:
+def _same_file_system(path: str, data_folder: str) -> bool:
+    """Return whether a file, which may have been deleted, is on the data folder's file system."""
     try:
         return (
             os.stat(os.path.dirname(path) if path.endswith(" (deleted)") else path).st_dev
-            == os.stat(data).st_dev
+            == os.stat(data_folder).st_dev
         )
     except OSError:
         return False
