@@ -246,9 +246,9 @@ class Clocks:
             return {"restored": error is None, "problems": [error] if error else []}
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
-        """Emit a ``clock`` event for the tracer's result, and ``lapsed`` if another program removed the skew."""
-        if unpatched_pids := result.get("put_back"):
-            detail = f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in unpatched_pids)}"
+        """Emit ``clock`` for the tracer's result, and ``lapsed`` if another program removed the skew."""
+        if unpatched := result.get("put_back"):
+            detail = f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in unpatched)}"
             interval = {"from": self._verified_at.get(node, now()), "to": now()}
             self._emit("lapsed", what=KIND, node=node, **interval, detail=detail)
         self._verified_at[node] = now()

@@ -56,7 +56,7 @@ class DiskWiper:
         self._emit("wiped", node=node.name, gone=all_data_lost, why=evidence)
 
     def _wipe(self, node: Node) -> tuple[bool | None, str]:
-        """Empty the data folder. Return whether the node lost all its data (None: unknown), and the evidence."""
+        """Empty the data folder. Return whether all the node's data is lost (None: unknown), and why."""
         data_folder = node.spec.data
         if not data_folder:
             return False, "its data folder is not specified"

@@ -17,17 +17,17 @@ def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
     Probing takes up to 0.1 s, so callers should cache the result.
     """
     return {
-        "ptrace": _first("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
-        "user_namespaces": _first("/proc/sys/user/max_user_namespaces", "0") != "0",
+        "ptrace": _read_sysctl("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
+        "user_namespaces": _read_sysctl("/proc/sys/user/max_user_namespaces", "0") != "0",
         "diag_destroy": tcp_resets.supported(),
         "loop_device": power.unsupported_reason() or True,
-        **{name: fact for holder in holders for name, fact in holder.capabilities().items()},
+        **{name: value for reconciler in holders for name, value in reconciler.capabilities().items()},
         "kernel": platform.release(),
         "machine": platform.machine(),
     }
 
 
-def _first(path: str, default: str) -> str:
+def _read_sysctl(path: str, default: str) -> str:
     try:
         with open(path) as file:
             return file.read().strip()

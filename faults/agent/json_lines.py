@@ -11,8 +11,8 @@ from typing import Any
 
 from faults.agent.event_loop import Loop, now
 
-_BLOCK = 1 << 18
-_MOST_WAITING = 64 << 20
+_READ_BYTES = 1 << 18
+_MAX_BUFFERED_BYTES = 64 << 20
 
 
 def encode(value: dict[str, Any]) -> bytes:
@@ -26,30 +26,31 @@ class LineReader:
     def __init__(self, loop: Loop, fd: int, line: Callable[[bytes], None], end: Callable[[], None]) -> None:
         self._loop = loop
         self._fd = fd
-        self._line = line
-        self._end = end
+        self._on_line = line
+        self._on_eof = end
         self._partial_line: list[bytes] = []
         os.set_blocking(fd, False)
         loop.when_readable(fd, self._read)
 
     def _read(self) -> None:
+        """Read what is available, and pass on each non-blank line that it completes."""
         try:
-            block = os.read(self._fd, _BLOCK)
+            chunk = os.read(self._fd, _READ_BYTES)
         except BlockingIOError:
             return
         except OSError:
-            block = b""
-        if not block:
+            chunk = b""
+        if not chunk:
             self._loop.forget(self._fd)
-            self._end()
+            self._on_eof()
             return
-        first, *more = block.split(b"\n")
-        self._partial_line.append(first)
-        for part in more:
-            data = b"".join(self._partial_line)
+        first_part, *later_parts = chunk.split(b"\n")
+        self._partial_line.append(first_part)
+        for part in later_parts:
+            complete_line = b"".join(self._partial_line)
             self._partial_line = [part]
-            if data.strip():
-                self._line(data)
+            if complete_line.strip():
+                self._on_line(complete_line)
 
 
 class LineWriter:
@@ -61,9 +62,9 @@ class LineWriter:
     def __init__(self, loop: Loop, fd: int, broken: Callable[[], None]) -> None:
         self._loop = loop
         self._fd = fd
-        self._broken = broken
+        self._on_broken = broken
         self._queue: deque[bytes] = deque()
-        self._waiting = 0
+        self._buffered_bytes = 0
         self._disconnected = False
         os.set_blocking(fd, False)
 
@@ -72,18 +73,19 @@ class LineWriter:
         if self._disconnected:
             return
         self._queue.append(line if line.endswith(b"\n") else line + b"\n")
-        self._waiting += len(line)
-        if self._waiting > _MOST_WAITING:
-            self._lost()  # treat a stalled reader as disconnected
+        self._buffered_bytes += len(line)
+        if self._buffered_bytes > _MAX_BUFFERED_BYTES:
+            self._disconnect()  # treat a stalled reader as disconnected
         elif len(self._queue) == 1:
             self._flush()
 
     def _flush(self) -> None:
+        """Write as much of the buffer as possible, and wait for writability if any remains."""
         try:
             while self._queue:
                 line = self._queue[0]
                 sent = os.write(self._fd, line)
-                self._waiting -= sent
+                self._buffered_bytes -= sent
                 if sent < len(line):
                     self._queue[0] = line[sent:]
                     break
@@ -91,21 +93,22 @@ class LineWriter:
         except BlockingIOError:
             pass
         except OSError:
-            self._lost()
+            self._disconnect()
             return
         self._loop.when_writable(self._fd, self._flush if self._queue else None)
 
-    def _lost(self) -> None:
+    def _disconnect(self) -> None:
+        """Drop the buffered output, stop writing, and notify the owner."""
         self._disconnected = True
         self._queue.clear()
         self._loop.forget(self._fd)
-        self._broken()
+        self._on_broken()
 
     def drain(self, within: float = 3600.0) -> None:
         """Flush the buffer at shutdown, blocking for at most ``within`` seconds."""
-        until = now() + within
+        deadline = now() + within
         poll = select.poll()
         poll.register(self._fd, select.POLLOUT)
-        while self._queue and not self._disconnected and (left := until - now()) > 0:
-            poll.poll(left * 1000)
+        while self._queue and not self._disconnected and (remaining_s := deadline - now()) > 0:
+            poll.poll(remaining_s * 1000)
             self._flush()

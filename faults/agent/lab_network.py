@@ -22,14 +22,14 @@ from faults.agent.kernel.netlink import Netlink
 from faults.agent.kernel.syscalls import CLONE_NEWNET, net_namespace, setns, unshare
 from faults.agent.ports import Ports
 
-_PER_NET = 254
-_MOST = _PER_NET * 256
+_NODES_PER_SUBNET = 254
+_MAX_NODES = _NODES_PER_SUBNET * 256
 _GATEWAY = socket.inet_aton("169.254.1.1")
-_GATEWAY_HARDWARE = bytes.fromhex("02fe00000001")
+_GATEWAY_MAC = bytes.fromhex("02fe00000001")
 _GROUP = 7
-_INSIDE = 2
+_NODE_INTERFACE = 2
 """The index of a node's interface. The only other interface is the loopback, with index 1."""
-_AT_ONCE = 200
+_BATCH_SIZE = 200
 """Batch size for creating nodes. Each node in a batch holds a netlink socket."""
 
 
@@ -38,12 +38,12 @@ def address(index: int) -> str:
 
     Raises ValueError beyond 65024 nodes.
     """
-    if not 1 <= index <= _MOST:
+    if not 1 <= index <= _MAX_NODES:
         raise ValueError(
-            f"a local network supports 1 to {_MOST} nodes; there is no address for node number {index}"
+            f"a local network supports 1 to {_MAX_NODES} nodes; there is no address for node number {index}"
         )
-    net, host = divmod(index - 1, _PER_NET)
-    return f"10.77.{net}.{host + 1}"
+    subnet, host = divmod(index - 1, _NODES_PER_SUBNET)
+    return f"10.77.{subnet}.{host + 1}"
 
 
 class LabLocation:
@@ -94,50 +94,63 @@ class Lab:
         Raises OSError or ValueError.
         """
         first = len(self.places) + 1
-        address(first + count - 1)
+        address(first + count - 1)  # raises ValueError if there would be too many nodes
         added: list[LabLocation] = []
-        for start in range(first, first + count, _AT_ONCE):
-            added += self._add(range(start, min(start + _AT_ONCE, first + count)))
+        for start in range(first, first + count, _BATCH_SIZE):
+            added += self._add_batch(range(start, min(start + _BATCH_SIZE, first + count)))
         return added
 
-    def _add(self, numbers: Sequence[int]) -> list[LabLocation]:
+    def _add_batch(self, indices: Sequence[int]) -> list[LabLocation]:
+        """Create, connect and configure the namespaces of the nodes with these indices."""
         created: list[tuple[LabLocation, Netlink]] = []
         try:
             try:
-                for number in numbers:
-                    created.append(self._namespace(number))
+                for index in indices:
+                    created.append(self._create_namespace(index))
             finally:
                 setns(self.switch)
-            self._join([location for location, _ in created])
-            for location, inside in created:
-                inside.send(_namespace_requests(location))
-            for _, inside in created:
-                inside.acknowledged(6)
+            self._connect_to_switch([location for location, _ in created])
+            for location, node_netlink in created:
+                node_netlink.send(_namespace_requests(location))
+            for _, node_netlink in created:
+                node_netlink.acknowledged(6)  # one ACK for each of the requests
         finally:
-            for _, inside in created:
-                inside.close()
+            for _, node_netlink in created:
+                node_netlink.close()
         locations = [location for location, _ in created]
         self.places += locations
         return locations
 
-    def _namespace(self, number: int) -> tuple[LabLocation, Netlink]:
+    def _create_namespace(self, index: int) -> tuple[LabLocation, Netlink]:
+        """Enter a new namespace for a node, and return its location and a netlink socket inside it."""
         setns(self.switch)  # a new namespace inherits defaults from its creator's namespace
         unshare(CLONE_NEWNET)
         _sysctl("ipv6/conf/all/disable_ipv6", "1")
         _sysctl("ipv6/conf/default/disable_ipv6", "1")
-        return LabLocation(number, net_namespace()), Netlink(buffer=1 << 16)
+        return LabLocation(index, net_namespace()), Netlink(buffer=1 << 16)
 
-    def _join(self, locations: Sequence[LabLocation]) -> None:
+    def _connect_to_switch(self, locations: Sequence[LabLocation]) -> None:
+        """Create each node's veth pair, and the switch's route and neighbour entry for it."""
         veth_pairs = [
-            netlink.veth(f"v{p.index}", _GATEWAY_HARDWARE, "eth0", _mac_address(p.index), p.namespace, _GROUP)
-            for p in locations
+            netlink.veth(
+                f"v{location.index}",
+                _GATEWAY_MAC,
+                "eth0",
+                _mac_address(location.index),
+                location.namespace,
+                _GROUP,
+            )
+            for location in locations
         ]
         self._netlink.transact(veth_pairs)
         links = {name: index for index, name in socket.if_nameindex()}
         route_messages: list[bytes] = []
-        for p in locations:
-            link, ip = links[f"v{p.index}"], socket.inet_aton(p.address)
-            route_messages += [netlink.route(ip, link), netlink.neighbour(link, ip, _mac_address(p.index))]
+        for location in locations:
+            link, ip = links[f"v{location.index}"], socket.inet_aton(location.address)
+            route_messages += [
+                netlink.route(ip, link),
+                netlink.neighbour(link, ip, _mac_address(location.index)),
+            ]
         self._netlink.transact(route_messages)
 
     def close(self) -> None:
@@ -155,25 +168,26 @@ def _namespace_requests(location: LabLocation) -> list[bytes]:
     """Return the six netlink requests that configure a node's namespace."""
     return [
         netlink.link_up(1),
-        netlink.link_up(_INSIDE),
-        netlink.address(_INSIDE, socket.inet_aton(location.address), 32),
-        netlink.neighbour(_INSIDE, _GATEWAY, _GATEWAY_HARDWARE),
-        netlink.route(_GATEWAY, _INSIDE),
-        netlink.route(None, _INSIDE, via=_GATEWAY),
+        netlink.link_up(_NODE_INTERFACE),
+        netlink.address(_NODE_INTERFACE, socket.inet_aton(location.address), 32),
+        netlink.neighbour(_NODE_INTERFACE, _GATEWAY, _GATEWAY_MAC),
+        netlink.route(_GATEWAY, _NODE_INTERFACE),
+        netlink.route(None, _NODE_INTERFACE, via=_GATEWAY),
     ]
 
 
 def _mac_address(index: int) -> bytes:
+    """Return a locally administered MAC address that contains the node's index."""
     return b"\x02\x00" + struct.pack(">I", index)
 
 
 def _sysctl(name: str, value: str) -> None:
     """Set a sysctl in the calling thread's network namespace, unless the kernel lacks it."""
     try:
-        handle = os.open(f"/proc/sys/net/{name}", os.O_WRONLY | os.O_CLOEXEC)
+        fd = os.open(f"/proc/sys/net/{name}", os.O_WRONLY | os.O_CLOEXEC)
     except FileNotFoundError:
         return
     try:
-        os.write(handle, value.encode())
+        os.write(fd, value.encode())
     finally:
-        os.close(handle)
+        os.close(fd)

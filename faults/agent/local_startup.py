@@ -30,10 +30,10 @@ from faults.agent.undo import FILE, UndoLog
 FORBIDDEN = 69
 """Exit code if the host does not permit the namespaces that a lab needs."""
 
-_ALL = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET
+_NAMESPACE_FLAGS = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET
 # How long PID 1 waits for the agent to exit after EOF on stdin.
 _TIMEOUT_S = 1.0
-_LOCK_S, _AGAIN_S = 2.0, 0.02
+_LOCK_TIMEOUT_S, _RETRY_DELAY_S = 2.0, 0.02
 """Timeout and retry interval for locking the state directory."""
 
 
@@ -53,11 +53,11 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
     owner, cgroups = Owner.claim(), own_ancestors()
     try:
         lock = _lock_folder(folder) if folder else None
-        rootless = _enter()
-    except NamespacesForbidden as why:
-        _refuse(str(why))
+        rootless = _enter_namespaces()
+    except NamespacesForbidden as problem:
+        _exit_forbidden(str(problem))
     except FolderLocked:
-        _refuse(f"{folder.name if folder else ''} is in use by another agent; use another --state")
+        _exit_forbidden(f"{folder.name if folder else ''} is in use by another agent; use another --state")
     alive_read_fd, alive_write_fd = os.pipe2(os.O_CLOEXEC)
     init_pid = os.fork()
     if init_pid == 0:
@@ -65,15 +65,15 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
         _run_init(partial(agent, rootless), alive_read_fd)
     os.close(alive_read_fd)
     # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
-    null = os.open(os.devnull, os.O_RDWR)
-    os.dup2(null, 0)
-    os.dup2(null, 1)
-    code = _exit_code(os.waitpid(init_pid, 0)[1])
-    for leftover in remove_owned(owner, cgroups):
-        sys.stderr.write(f"seatrial: {leftover}\n")
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    os.dup2(null_fd, 0)
+    os.dup2(null_fd, 1)
+    exit_code = _exit_code(os.waitpid(init_pid, 0)[1])
+    for error in remove_owned(owner, cgroups):
+        sys.stderr.write(f"seatrial: {error}\n")
     if folder and lock:
         _undo(folder, lock)
-    os._exit(code)
+    os._exit(exit_code)
 
 
 def _lock_folder(folder: StateFolder) -> Lock:
@@ -81,20 +81,20 @@ def _lock_folder(folder: StateFolder) -> Lock:
 
     Retry, because a concurrent ``heal`` may hold the lock briefly or remove the empty directory.
     """
-    until = time.monotonic() + _LOCK_S
+    deadline = time.monotonic() + _LOCK_TIMEOUT_S
     while True:
         try:
             return folder.lock({"run": LAB, "owner": "", "since": utc_timestamp()})
         except FolderLocked:
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise
             if folder.removed:
                 folder.reopen()
             else:
-                time.sleep(_AGAIN_S)
+                time.sleep(_RETRY_DELAY_S)
 
 
-def _refuse(text: str) -> NoReturn:
+def _exit_forbidden(text: str) -> NoReturn:
     sys.stderr.write(f"seatrial: {text}\n")
     sys.stderr.flush()
     os._exit(FORBIDDEN)
@@ -114,18 +114,18 @@ def _undo(folder: StateFolder, lock: Lock) -> None:
     lock.release()
 
 
-def _enter() -> bool:
+def _enter_namespaces() -> bool:
     """Create the namespaces and return whether a user namespace was needed. Raises NamespacesForbidden."""
     uid, gid = os.geteuid(), os.getegid()
     if uid == 0:
         try:
-            syscalls.unshare(_ALL)
+            syscalls.unshare(_NAMESPACE_FLAGS)
             return False
         except OSError as problem:
             if problem.errno != errno.EPERM:
                 raise NamespacesForbidden(remedy(problem)) from None
     try:
-        syscalls.unshare(CLONE_NEWUSER | _ALL)
+        syscalls.unshare(CLONE_NEWUSER | _NAMESPACE_FLAGS)
         _write("/proc/self/setgroups", "deny")
         _write("/proc/self/uid_map", f"0 {uid} 1")
         _write("/proc/self/gid_map", f"0 {gid} 1")
@@ -158,72 +158,77 @@ def remedy(problem: OSError) -> str:
     )
 
 
-def _run_init(agent: Callable[[], int], alive: int) -> NoReturn:
+def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
     """Run as PID 1: start the agent and reap until the agent, outer process or runner exits."""
     syscalls.die_with_parent(signal.SIGKILL)
-    hung_up = select.poll()
-    hung_up.register(alive, 0)
-    if hung_up.poll(0):
+    hangup_poll = select.poll()
+    hangup_poll.register(outer_pipe_fd, 0)
+    if hangup_poll.poll(0):
         os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
     try:
         syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
         syscalls.mount("none", "/", "none", syscalls.MS_REC | syscalls.MS_PRIVATE)
-        quiet = syscalls.MS_NOSUID | syscalls.MS_NODEV | syscalls.MS_NOEXEC
-        syscalls.mount("proc", "/proc", "proc", quiet)
+        proc_flags = syscalls.MS_NOSUID | syscalls.MS_NODEV | syscalls.MS_NOEXEC
+        syscalls.mount("proc", "/proc", "proc", proc_flags)
     except OSError as problem:
         sys.stderr.write(f"seatrial: {remedy(problem)}\n")
         os._exit(FORBIDDEN)
-    wake, woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-    signal.set_wakeup_fd(woken, warn_on_full_buffer=False)
+    wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
     signal.signal(signal.SIGCHLD, lambda *_: None)
-    child = os.fork()
-    if child == 0:
+    agent_pid = os.fork()
+    if agent_pid == 0:
         signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        os.close(wake)
-        os.close(woken)
+        os.close(wakeup_read_fd)
+        os.close(wakeup_write_fd)
         os.setsid()
         os._exit(agent())
-    os._exit(_reap(child, wake, alive))
+    os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
 
 
-def _reap(child: int, wake: int, alive: int) -> int:
+def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
+    """Reap children until the agent exits, and return its exit code.
+
+    Returns 1 if the outer process exits, or if the agent outlives EOF on stdin by ``_TIMEOUT_S``.
+    """
     poll = select.poll()
-    poll.register(wake, select.POLLIN)
-    poll.register(alive, 0)
+    poll.register(wakeup_read_fd, select.POLLIN)
+    poll.register(outer_pipe_fd, 0)
     poll.register(0, select.POLLRDHUP)
-    deadline_ms: int | None = None
+    timeout_ms: int | None = None
     while True:
-        ready = dict(poll.poll(deadline_ms))
+        ready = dict(poll.poll(timeout_ms))
         while True:
             try:
                 pid, status = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 return 1
-            if pid == child:
+            if pid == agent_pid:
                 return _exit_code(status)
             if pid == 0:
                 break
-        if alive in ready or (not ready and deadline_ms is not None):
+        if outer_pipe_fd in ready or (not ready and timeout_ms is not None):
             return 1
         if 0 in ready:
             poll.unregister(0)
-            deadline_ms = int(_TIMEOUT_S * 1000)
+            timeout_ms = int(_TIMEOUT_S * 1000)
         with contextlib.suppress(BlockingIOError):
-            os.read(wake, 4096)
+            os.read(wakeup_read_fd, 4096)
 
 
 def _exit_code(status: int) -> int:
+    """Convert a wait status to a shell's exit code: 128 plus the number of a fatal signal."""
     code = os.waitstatus_to_exitcode(status)
     return code if code >= 0 else 128 - code
 
 
 def _write(path: str, value: str) -> None:
-    handle = os.open(path, os.O_WRONLY)
+    fd = os.open(path, os.O_WRONLY)
     try:
-        os.write(handle, value.encode())
+        os.write(fd, value.encode())
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 def _read(path: str) -> str:

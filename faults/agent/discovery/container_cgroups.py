@@ -18,7 +18,7 @@ from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
 from faults.agent.processes.members import ExcludedProcesses, Member, read
 
 CONTAINER, POD = "container", "pod"
-_CGROUP_ROOT = "/sys/fs/cgroup"
+_GROUPS = "/sys/fs/cgroup"
 _V1_HIERARCHIES = ("pids", "memory")
 """Cgroup v1 hierarchies in which every container has its own cgroup."""
 _SANDBOX = ("pause", "pod")
@@ -60,11 +60,11 @@ def _cgroup_name_pattern(method: str, name: str) -> re.Pattern[str]:
 
 def _hierarchy_root() -> str:
     """Return the hierarchy to search: the v2 root, or a v1 hierarchy with a cgroup per container."""
-    if not os.path.exists(os.path.join(_CGROUP_ROOT, "cgroup.controllers")):
+    if not os.path.exists(os.path.join(_GROUPS, "cgroup.controllers")):
         for name in _V1_HIERARCHIES:
-            if os.path.exists(os.path.join(_CGROUP_ROOT, name, "cgroup.procs")):
-                return os.path.join(_CGROUP_ROOT, name)
-    return _CGROUP_ROOT
+            if os.path.exists(os.path.join(_GROUPS, name, "cgroup.procs")):
+                return os.path.join(_GROUPS, name)
+    return _GROUPS
 
 
 def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:

@@ -42,10 +42,10 @@ from faults.agent.processes.members import is_alive
 from faults.agent.undo import FILE, UndoLog, start_ticks
 
 _CHECK_INTERVAL_S = 0.25
-_ALONE_S = 5.0
+_RECONNECT_S = 5.0
 """Time to wait for a client to reconnect when no lease is active."""
-_NEXT_WATCHER_S = 0.1
-_MOST_LOG = 1 << 20
+_WATCHDOG_RESTART_S = 0.1
+_MAX_LOG_BYTES = 1 << 20
 _UNDO_WITHIN_S = 3.0
 
 UP, HELD = b"up\n", b"held\n"
@@ -78,19 +78,23 @@ def start(folder: StateFolder, run: str, owner: str) -> str:
 
 
 def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> None:
+    """Detach from the caller's session and descriptors, lock the folder, and serve until shutdown.
+
+    ``report_fd`` receives the start-up status.
+    """
     leave_session()
     os.chdir("/")
     os.umask(0o077)
-    log = os.open(folder.file(LOG), os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o600)
-    null = os.open(os.devnull, os.O_RDWR)
-    for number, fd in ((0, null), (1, log), (2, log)):
-        os.dup2(fd, number)
+    log_fd = os.open(folder.file(LOG), os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o600)
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    for standard_fd, fd in ((0, null_fd), (1, log_fd), (2, log_fd)):
+        os.dup2(fd, standard_fd)
     for name in os.listdir("/proc/self/fd"):
         if int(name) > 2 and int(name) not in (folder.fd, report_fd):
             with contextlib.suppress(OSError):
                 os.close(int(name))
-    for ignored in (signal.SIGINT, signal.SIGHUP):
-        signal.signal(ignored, signal.SIG_IGN)
+    for signum in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(signum, signal.SIG_IGN)
     signal.signal(signal.SIGPIPE, signal.SIG_IGN)
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:
         comm.write("seatrial-agent")
@@ -107,21 +111,24 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> No
         sys.stderr.flush()
         with contextlib.suppress(OSError):
             os.write(report_fd, f"{type(problem).__name__}: {problem}".encode())
-        os._exit(1)  # the watcher undoes the faults
+        os._exit(1)  # the watchdog undoes the faults
 
 
 class Daemon:
-    """The daemon's state. Construct it in the daemon process, holding the folder's lock."""
+    """The daemon's state. Construct it in the daemon process, holding the folder's lock.
+
+    ``tell`` is the descriptor that receives the start-up status.
+    """
 
     def __init__(self, folder: StateFolder, lock: Lock, run: str, owner: str, tell: int) -> None:
         self._folder = folder
         self._lock = lock
         self._holder = {"run": run, "owner": owner, "since": utc_timestamp()}
-        self._report = tell
-        self._nodes: Sequence[Row] = ()
-        self._watcher = watchdog.start(folder, run)
+        self._status_fd = tell
+        self._claimed_nodes: Sequence[Row] = ()
+        self._watchdog = watchdog.start(folder, run)  # (pid, pidfd)
         self._undo = UndoLog(folder.path)
-        self._left = watchdog.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
+        self._failed_undo_records = watchdog.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
         tracer, tracer_error = start_clock_tracer()
         monitor_fd, monitor_error = start_monitor()
         raise_limits()
@@ -142,7 +149,7 @@ class Daemon:
             monitor_fd=monitor_fd,
             no_monitor_reason=monitor_error,
             run=run,
-            claims=Claims(folder, self._claim),
+            claims=Claims(folder, self._publish_claims),
         )
         self._channel.gives_way = self._exit_if_runner_dead
         self._runner: tuple[int, int] | None = None
@@ -153,20 +160,20 @@ class Daemon:
 
     def serve(self) -> None:
         """Serve until shutdown, then clean up. Records that could not be undone go to the watchdog."""
-        self._loop.when_readable(self._watcher[1], self._watcher_ended)
+        self._loop.when_readable(self._watchdog[1], self._on_watchdog_exit)
         self._install_signal_handlers()
         self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         gc.collect()
         gc.freeze()
         self._channel.gone_at = now()  # start the idle timeout only now: start-up is slow on a busy host
-        os.write(self._report, UP)
-        os.close(self._report)
+        os.write(self._status_fd, UP)
+        os.close(self._status_fd)
         self._server.run()
         self._close()
 
     def describe(self) -> dict[str, Any]:
         """Return the owning run and the status of its client, faults and lease."""
-        idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _ALONE_S - now()
+        idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _RECONNECT_S - now()
         return {
             **self._holder,
             "pid": os.getpid(),
@@ -187,22 +194,26 @@ class Daemon:
         return EventBuffer.restored(rows)
 
     def _listen(self) -> socket.socket:
+        """Bind the daemon's Unix socket, accessible only to its owner."""
         self._folder.remove(SOCKET)
         listener = socket.socket(socket.AF_UNIX)
-        before = os.umask(0o177)
+        previous_umask = os.umask(0o177)
         try:
             listener.bind(self._folder.file(SOCKET))
         finally:
-            os.umask(before)
+            os.umask(previous_umask)
         return listener
 
     def _greeting(self, hello: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Record the client's runner process and owner, and return the daemon's fields for ``hello``."""
         ancestors = self._server.foreign.serve(self._channel.peer)
         runner_process = hello.get("process")
-        self._runner = next((p for p in ancestors.items() if list(p) == runner_process), self._runner)
+        self._runner = next(
+            (ancestor for ancestor in ancestors.items() if list(ancestor) == runner_process), self._runner
+        )
         if hello.get("owner"):
             self._holder["owner"] = str(hello["owner"])
-            self._claim(self._nodes)
+            self._publish_claims(self._claimed_nodes)
         self._undo.holder = dict(self._holder)
         return {
             "run": self._holder["run"],
@@ -211,7 +222,7 @@ class Daemon:
             "resumed": hello["again"],
             "seq": self._events.last,
             "undone": self._folder.rows(UNDONE),
-            "left": self._left,
+            "left": self._failed_undo_records,
         }
 
     def _exit_if_runner_dead(self) -> bool:
@@ -224,71 +235,77 @@ class Daemon:
         ):
             return False
         self._yielded_records = [{**record, "by": "agent"} for record in self._undo.open()]
-        self._end("the runner process has died")
+        self._shut_down("the runner process has died")
         return True
 
-    def _claim(self, nodes: Sequence[Row]) -> None:
-        self._nodes = nodes
+    def _publish_claims(self, nodes: Sequence[Row]) -> None:
+        """Write the nodes that this run controls to the lock file, for other daemons to read."""
+        self._claimed_nodes = nodes
         self._lock.write_holder({**self._holder, "nodes": nodes})
 
     # --- housekeeping
 
     def _check_idle(self) -> None:
+        """Periodically truncate an oversized log, and shut down if no client, fault or lease remains."""
         self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         with contextlib.suppress(OSError):
-            if os.fstat(2).st_size > _MOST_LOG:
+            if os.fstat(2).st_size > _MAX_LOG_BYTES:
                 os.ftruncate(2, 0)
-        is_idle = not self._channel.connected and now() - self._channel.gone_at > _ALONE_S
+        is_idle = not self._channel.connected and now() - self._channel.gone_at > _RECONNECT_S
         if is_idle and not self._server.has_conditions and not self._server.lease_left:
-            self._end("no runner is connected")
+            self._shut_down("no runner is connected")
 
     def _install_signal_handlers(self) -> None:
-        wake, woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        # The handler is empty, because the event loop reads the signal's number from the wakeup pipe.
         signal.signal(signal.SIGTERM, lambda *_: None)
-        signal.set_wakeup_fd(woken, warn_on_full_buffer=False)
-        self._loop.when_readable(wake, partial(self._signalled, wake))
+        signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
+        self._loop.when_readable(wakeup_read_fd, partial(self._on_signal, wakeup_read_fd))
 
-    def _signalled(self, wake: int) -> None:
-        if signal.SIGTERM in os.read(wake, 4096):
+    def _on_signal(self, wakeup_read_fd: int) -> None:
+        if signal.SIGTERM in os.read(wakeup_read_fd, 4096):
             self._server.emit("problem", text="the agent received SIGTERM and is healing all faults")
-            self._end("SIGTERM")
+            self._shut_down("SIGTERM")
 
-    def _end(self, key: str) -> None:
+    def _shut_down(self, reason: str) -> None:
+        """Heal all faults and stop the server, unless that is already under way."""
         if not self._ending:
             self._ending = True
-            self._server.end(key, lambda left: None)
+            self._server.end(reason, lambda problems: None)
 
-    def _watcher_ended(self) -> None:
-        pid, pidfd = self._watcher
+    def _on_watchdog_exit(self) -> None:
+        """Reap the watchdog, report its exit, and schedule its restart."""
+        pid, pidfd = self._watchdog
         self._loop.forget(pidfd)
         os.close(pidfd)
         _, status = os.waitpid(pid, 0)
-        self._watcher = (0, -1)
+        self._watchdog = (0, -1)
         self._server.emit("watcher", pid=pid, code=os.waitstatus_to_exitcode(status))
-        self._loop.after(_NEXT_WATCHER_S, self._next_watcher)
+        self._loop.after(_WATCHDOG_RESTART_S, self._restart_watchdog)
 
-    def _next_watcher(self) -> None:
+    def _restart_watchdog(self) -> None:
         try:
-            self._watcher = watchdog.start(self._folder, self._holder["run"])
+            self._watchdog = watchdog.start(self._folder, self._holder["run"])
         except OSError as problem:
             self._server.emit("problem", text=f"the agent's watchdog cannot be started ({problem.strerror})")
-            self._loop.after(1.0, self._next_watcher)
+            self._loop.after(1.0, self._restart_watchdog)
             return
-        self._loop.when_readable(self._watcher[1], self._watcher_ended)
+        self._loop.when_readable(self._watchdog[1], self._on_watchdog_exit)
 
     # --- shutdown
 
     def _close(self) -> None:
+        """Save undelivered events for the run's next daemon, clean up the folder, and release the lock."""
         self._folder.remove(SOCKET)
         if self._ending and self._events.waiting:
-            head, *rows = self._events.rows()
+            header, *rows = self._events.rows()
             with contextlib.suppress(OSError):
-                self._folder.write(EVENTS, [{**head, "run": self._holder["run"]}, *rows])
+                self._folder.write(EVENTS, [{**header, "run": self._holder["run"]}, *rows])
         if self._undo.open():
-            os._exit(1)  # the watcher tries again
-        if self._watcher[0]:
-            watchdog.end(*self._watcher)
-        if self._channel.left:
+            os._exit(1)  # the watchdog tries again
+        if self._watchdog[0]:
+            watchdog.end(*self._watchdog)
+        if self._channel.left:  # a client has connected, and so has received these records
             self._folder.remove(UNDONE)
         if self._yielded_records:
             with contextlib.suppress(OSError):

@@ -26,14 +26,19 @@ def daemon(folder: str) -> int:
         pid = int(holder["pid"])
         with open(f"/proc/{pid}/stat") as stat:
             fields = stat.read().rpartition(")")[2].split()
-        here = os.stat("/proc/self/ns/mnt").st_ino == os.stat(f"/proc/{pid}/ns/mnt").st_ino
+        in_this_container = os.stat("/proc/self/ns/mnt").st_ino == os.stat(f"/proc/{pid}/ns/mnt").st_ino
     except (OSError, ValueError, KeyError, TypeError):
         return 0
-    return pid if here and fields[0] != "Z" and int(fields[19]) == holder["started"] else 0
+    # Field 0 is the state (Z: zombie), and field 19 the start time, which detects a reused pid.
+    return pid if in_this_container and fields[0] != "Z" and int(fields[19]) == holder["started"] else 0
 
 
 def guard(folder: str, patience_s: float, first_s: float) -> None:
-    """Block until the container may exit."""
+    """Block until the container may exit.
+
+    It may exit after ``patience_s`` without a daemon, or ``first_s`` if none has run yet. On a stop signal,
+    the daemon first gets SIGTERM and time to heal.
+    """
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as PID 1, reap orphans automatically

@@ -29,10 +29,10 @@ from faults.agent.undo import FILE, Record, UndoLog, read_open, start_ticks
 
 _STATUS_TIMEOUT_S = 10.0
 """Time allowed for a busy or starting daemon to report its status."""
-_TERM_S = 10.0
-_LOCK_S = 40.0
-_AGAIN_S = 0.05
-_BACK_S = 4.0
+_EXIT_TIMEOUT_S = 10.0
+_LOCK_TIMEOUT_S = 40.0
+_RETRY_DELAY_S = 0.05
+_RECONNECT_S = 4.0
 """Grace period for a client to reconnect before its daemon is terminated."""
 
 
@@ -72,21 +72,21 @@ def was_used_within(folder: StateFolder, within: str) -> bool:
     """Return whether the folder's daemon, or else its latest undo record, is of a run in this directory."""
     records = [*folder.rows(UNDONE), *read_open(folder.path)]
     holder = folder.holder() or {}
-    users = [
+    holders = [
         *(record["of"] for record in records if record.get("of")),
         *([holder] if holder.get("since") else []),
     ]
-    return bool(users) and is_owned_within(users[-1].get("owner"), within)
+    return bool(holders) and is_owned_within(holders[-1].get("owner"), within)
 
 
-def _acquire_lock(folder: StateFolder, held: list[Record]) -> Lock | dict[str, Any]:
+def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dict[str, Any]:
     """Acquire the folder's lock, terminating a daemon that has no client.
 
-    Returns the lock, or the description of a daemon that is in use. ``held`` receives the open records of a
+    Returns the lock, or the description of a daemon that is in use. ``open_records`` receives the open records of a
     terminated daemon, which undoes them itself. Raises TimeoutError, or FileNotFoundError if the folder is
     removed meanwhile.
     """
-    began = time.monotonic()
+    started_at = time.monotonic()
     while True:
         with contextlib.suppress(FolderLocked):
             return folder.lock({"run": "heal", "owner": f"process {os.getpid()}"})
@@ -94,23 +94,26 @@ def _acquire_lock(folder: StateFolder, held: list[Record]) -> Lock | dict[str, A
             raise FileNotFoundError(folder.name)
         if (holder := folder.holder()) and holder["run"] == LAB:
             return {**holder, "client": True}
-        daemon = _query_status(folder)
-        if daemon and daemon["client"]:
-            return daemon
-        waited = time.monotonic() - began
-        if daemon and waited > _BACK_S:
-            held[:] = read_open(folder.path) or held
-            _terminate(daemon)
+        daemon_status = _query_status(folder)
+        if daemon_status and daemon_status["client"]:
+            return daemon_status
+        waited_s = time.monotonic() - started_at
+        if daemon_status and waited_s > _RECONNECT_S:
+            open_records[:] = read_open(folder.path) or open_records
+            _terminate(daemon_status)
         elif (
-            not daemon and waited > _STATUS_TIMEOUT_S and (holder := folder.holder()) and holder.get("since")
+            not daemon_status
+            and waited_s > _STATUS_TIMEOUT_S
+            and (holder := folder.holder())
+            and holder.get("since")
         ):
-            held[:] = read_open(folder.path) or held
+            open_records[:] = read_open(folder.path) or open_records
             _terminate(holder)  # an unresponsive daemon cannot be serving a client
-        if waited > _LOCK_S:
+        if waited_s > _LOCK_TIMEOUT_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
             )
-        time.sleep(_AGAIN_S)
+        time.sleep(_RETRY_DELAY_S)
 
 
 def _query_status(folder: StateFolder) -> dict[str, Any] | None:
@@ -123,8 +126,8 @@ def _query_status(folder: StateFolder) -> dict[str, Any] | None:
         try:
             sock.sendall(encode({"id": 1, "do": "holder"}))
             line = sock.makefile("rb").readline()
-            answer: dict[str, Any] = json.loads(line)["ok"]
-            return answer
+            status: dict[str, Any] = json.loads(line)["ok"]
+            return status
         except (OSError, ValueError, KeyError):
             return None
 
@@ -142,7 +145,7 @@ def _terminate(holder: Mapping[str, Any]) -> None:
         if start_ticks(pid) == holder["started"]:
             syscalls.pidfd_send_signal(pidfd, signal.SIGTERM)
             syscalls.pidfd_send_signal(pidfd, signal.SIGCONT)
-            if not poll.poll(_TERM_S * 1000):
+            if not poll.poll(_EXIT_TIMEOUT_S * 1000):
                 syscalls.pidfd_send_signal(pidfd, signal.SIGKILL)
-                poll.poll(_TERM_S * 1000)
+                poll.poll(_EXIT_TIMEOUT_S * 1000)
     os.close(pidfd)

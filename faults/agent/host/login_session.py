@@ -19,7 +19,7 @@ def leave_session() -> None:
             lines = file.read().splitlines()
         for line in lines:
             _, controllers, path = line.split(":", 2)
-            above, in_session, _ = path.partition(_SESSIONS)
+            parent, in_session, _ = path.partition(_SESSIONS)
             for mount in _MOUNTS.get(controllers, ()) if in_session else ():
-                with contextlib.suppress(OSError), open(f"{mount}{above}/cgroup.procs", "w") as group:
-                    group.write("0")
+                with contextlib.suppress(OSError), open(f"{mount}{parent}/cgroup.procs", "w") as procs_file:
+                    procs_file.write("0")  # pid 0 means the calling process

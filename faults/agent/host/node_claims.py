@@ -17,7 +17,7 @@ from faults.agent.host.clients import lock_message
 from faults.agent.host.state_folder import LOCK, StateFolder
 from faults.agent.undo import same_process
 
-_MOST = 1 << 22
+_MAX_LOCK_FILE_BYTES = 1 << 22
 _FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 Row = Mapping[str, Any]
 
@@ -31,17 +31,17 @@ class Claims:
 
     def __init__(self, folder: StateFolder, tell: Callable[[Sequence[Row]], None]) -> None:
         self._folder = folder
-        self._report = tell
-        self._reported: list[Row] = []
+        self._write_claims = tell
+        self._published: list[Row] = []
 
     def take(self, places: Iterable[NodeLocation]) -> None:
         """Claim exactly these nodes. On a conflict, restore the previous claims and raise ClaimConflict.
 
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """
-        previous, rows = self._reported, [_row(p) for p in places]
+        previous, rows = self._published, [_claim_of(location) for location in places]
         self._publish(rows)
-        for holder in self._others():
+        for holder in self._other_holders():
             for claim in rows:
                 if any(_conflicts(claim, other) for other in holder["nodes"]):
                     self._publish(previous)
@@ -49,26 +49,27 @@ class Claims:
 
     def follow(self, places: Iterable[NodeLocation]) -> None:
         """Update this run's exclusive claims on nodes after those nodes have moved."""
-        self._publish([_row(p) for p in places])
+        self._publish([_claim_of(location) for location in places])
 
     def _publish(self, rows: list[Row]) -> None:
-        if rows != self._reported:
-            self._reported = rows
-            self._report(rows)
+        if rows != self._published:
+            self._published = rows
+            self._write_claims(rows)
 
-    def _others(self) -> Iterator[Mapping[str, Any]]:
+    def _other_holders(self) -> Iterator[Mapping[str, Any]]:
         """Yield the lock file contents of other live daemons in sibling folders that claim nodes."""
-        above = os.path.dirname(self._folder.name)
-        for name in os.listdir(above):
+        parent_folder = os.path.dirname(self._folder.name)
+        for name in os.listdir(parent_folder):
             with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
-                fd = os.open(os.path.join(above, name, LOCK), _FLAGS)
+                fd = os.open(os.path.join(parent_folder, name, LOCK), _FLAGS)
                 with open(fd, "rb") as file:
-                    holder = json.loads(file.read(_MOST))
+                    holder = json.loads(file.read(_MAX_LOCK_FILE_BYTES))
                 if holder["nodes"] and holder["pid"] != os.getpid() and same_process(holder):
                     yield holder
 
 
-def _row(location: NodeLocation) -> Row:
+def _claim_of(location: NodeLocation) -> Row:
+    """Describe a node for the lock file, by its namespace, main process and cgroup."""
     main = location.main
     return {
         "name": location.name,
@@ -79,13 +80,13 @@ def _row(location: NodeLocation) -> Row:
     }
 
 
-def _conflicts(one: Row, other: Row) -> bool:
+def _conflicts(claim: Row, other: Row) -> bool:
     """Return whether two runs' exclusive claims cover the same node.
 
     They do if they name the same namespace, unless it is shared and their processes and cgroups differ.
     """
-    if one["netns"] != other["netns"] or not one["netns"]:
+    if claim["netns"] != other["netns"] or not claim["netns"]:
         return False
-    if not (one["shared"] and other["shared"]):
+    if not (claim["shared"] and other["shared"]):
         return True
-    return any(one[key] and one[key] == other[key] for key in ("process", "group"))
+    return any(claim[key] and claim[key] == other[key] for key in ("process", "group"))

@@ -57,9 +57,11 @@ class Finder:
 
     def iter_modules(self, prefix: str = "") -> Iterator[tuple[str, bool]]:
         """Yield (name, is_package) for each module, for ``pkgutil``."""
-        inside = [path[len(self._folder) + 1 :] for path in FILES if path.startswith(f"{self._folder}/")]
-        for name in sorted({path.partition("/")[0] for path in inside}):
-            if f"{name}/__init__.py" in inside:
+        relative_paths = [
+            path[len(self._folder) + 1 :] for path in FILES if path.startswith(f"{self._folder}/")
+        ]
+        for name in sorted({path.partition("/")[0] for path in relative_paths}):
+            if f"{name}/__init__.py" in relative_paths:
                 yield prefix + name, True
             elif name.endswith(".py") and name != "__init__.py":
                 yield prefix + name[:-3], False

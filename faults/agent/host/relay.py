@@ -14,10 +14,10 @@ import time
 from faults.agent.host.state_folder import LOG, SOCKET, StateFolder
 
 _TIMEOUT_S = 20.0
-_AGAIN_S = 0.05
-_BLOCK = 1 << 16
+_RETRY_DELAY_S = 0.05
+_CHUNK_BYTES = 1 << 16
 _MAX_OUTPUT_BYTES = 1 << 20
-_LAST_WORDS_S = 2.0
+_FINAL_OUTPUT_S = 2.0
 
 
 class RelayError(Exception):
@@ -36,30 +36,33 @@ def relay(folder: StateFolder, run: str, owner: str) -> None:
             return
 
 
-def _connect_or_start(folder: StateFolder, run: str, owner: str, until: float) -> socket.socket:
+def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float) -> socket.socket:
+    """Connect to the daemon, starting one if none is listening. Raises RelayError."""
     if sock := connect(folder):
         return sock
     from faults.agent.host import daemon  # imported lazily to keep reconnects fast
 
-    why = ""
+    start_status = ""
     while True:
         sock = connect(folder)
         if sock:
             return sock
-        if why and time.monotonic() > until:  # try at least once, even if a slow host used up the time
+        if (
+            start_status and time.monotonic() > deadline
+        ):  # try at least once, even if a slow host used up the time
             break
         if folder.removed:  # by a daemon that just ended
             folder = StateFolder(folder.name)
-        why = daemon.start(folder, run, owner)
-        if why == daemon.UP.decode().strip():
+        start_status = daemon.start(folder, run, owner)
+        if start_status == daemon.UP.decode().strip():
             continue
-        if why != daemon.HELD.decode().strip():
+        if start_status != daemon.HELD.decode().strip():
             break
-        time.sleep(_AGAIN_S)
-    holder = folder.holder() if why == daemon.HELD.decode().strip() else None
+        time.sleep(_RETRY_DELAY_S)
+    holder = folder.holder() if start_status == daemon.HELD.decode().strip() else None
     if holder:
-        why = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
-    raise RelayError(f"the agent did not start: {why}; its log is {folder.name}/{LOG}")
+        start_status = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
+    raise RelayError(f"the agent did not start: {start_status}; its log is {folder.name}/{LOG}")
 
 
 def connect(folder: StateFolder) -> socket.socket | None:
@@ -88,29 +91,30 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
             if not ready and deadline is not None:
                 return b"", True
             if sock.fileno() in ready:
-                chunk = sock.recv(_BLOCK)
+                chunk = sock.recv(_CHUNK_BYTES)
                 if not chunk:
                     return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
                 replied, pending = True, b""
-                _write(chunk)
+                _write_stdout(chunk)
             elif 0 in ready:
-                chunk = os.read(0, _BLOCK)
+                chunk = os.read(0, _CHUNK_BYTES)
                 if not chunk:
-                    stdin_open, deadline = False, time.monotonic() + _LAST_WORDS_S
+                    stdin_open, deadline = False, time.monotonic() + _FINAL_OUTPUT_S
                     poll.unregister(0)
                     sock.shutdown(socket.SHUT_WR)
                     continue
                 if not replied:
                     pending += chunk
                 sock.sendall(chunk)
-    except ConnectionError:  # from the socket; ``_write`` exits if the client closed stdout
+    except ConnectionError:  # from the socket; ``_write_stdout`` exits if the client closed stdout
         return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
 
 
-def _write(block: bytes) -> None:
-    view = memoryview(block)
+def _write_stdout(block: bytes) -> None:
+    """Write all bytes to stdout. Exit the process if the client has closed it."""
+    remaining = memoryview(block)
     try:
-        while view:
-            view = view[os.write(1, view) :]
+        while remaining:
+            remaining = remaining[os.write(1, remaining) :]
     except BrokenPipeError:
         os._exit(0)

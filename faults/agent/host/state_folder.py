@@ -27,7 +27,7 @@ FILES = {LOCK, SOCKET, LOG, UNDONE, EVENTS, FILE, FILE + NEW}
 LAB = "lab"
 """The run ID in the lock file of a local lab agent, whose client is its parent process."""
 
-_kept: set[int] = set()
+_lock_fds: set[int] = set()
 """Descriptors of the locks that this process holds. Forked children close them."""
 
 
@@ -49,7 +49,7 @@ class StateFolder:
     def __init__(self, path: str, *, make: bool = True) -> None:
         self.name = os.path.abspath(path)
         try:
-            self.fd = self._opened(make)
+            self.fd = self._open_folder(make)
         except FileNotFoundError:
             raise
         except OSError as problem:
@@ -59,14 +59,15 @@ class StateFolder:
             )
             raise FolderError(text) from None
         try:
-            self._claim()
+            self._ensure_private()
         except BaseException:
             os.close(self.fd)
             raise
 
-    def _opened(self, make: bool) -> int:
+    def _open_folder(self, create: bool) -> int:
+        """Open the folder without following a symlink, creating it first if ``create`` is true."""
         flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-        while make:  # an exiting daemon may remove the folder between mkdir and open
+        while create:  # an exiting daemon may remove the folder between mkdir and open
             try:
                 os.makedirs(os.path.dirname(self.name), mode=0o755, exist_ok=True)
                 with contextlib.suppress(FileExistsError):
@@ -79,7 +80,8 @@ class StateFolder:
                 return os.open(self.name, flags)
         return os.open(self.name, flags)
 
-    def _claim(self) -> None:
+    def _ensure_private(self) -> None:
+        """Raise FolderError unless this user owns the folder, and restrict its mode to that user."""
         status = os.fstat(self.fd)
         if status.st_uid != os.geteuid():
             raise FolderError(
@@ -106,8 +108,8 @@ class StateFolder:
         """Overwrite a file with JSON lines. Raises OSError."""
         self._write(name, rows, os.O_TRUNC)
 
-    def _write(self, name: str, rows: list[dict[str, Any]], how: int) -> None:
-        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC | how
+    def _write(self, name: str, rows: list[dict[str, Any]], mode_flag: int) -> None:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC | mode_flag
         fd = os.open(self.file(name), flags, 0o600)
         with open(fd, "wb") as file:
             file.write(b"".join(json.dumps(row).encode() + b"\n" for row in rows))
@@ -163,9 +165,9 @@ class StateFolder:
 
     def reopen(self) -> None:
         """Reopen the folder's path under the same descriptor, creating the folder if necessary."""
-        fresh = StateFolder(self.name)
-        os.dup2(fresh.fd, self.fd, inheritable=False)
-        fresh.close()
+        reopened = StateFolder(self.name)
+        os.dup2(reopened.fd, self.fd, inheritable=False)
+        reopened.close()
 
     def close(self) -> None:
         """Close the folder's descriptor."""
@@ -178,7 +180,7 @@ class Lock:
     def __init__(self, folder: StateFolder, fd: int) -> None:
         self._folder = folder
         self._fd = fd
-        _kept.add(fd)
+        _lock_fds.add(fd)
 
     def write_holder(self, holder: Mapping[str, Any]) -> None:
         """Write ``holder``, with pid and start time, to the lock file.
@@ -202,7 +204,7 @@ class Lock:
             else:
                 with contextlib.suppress(OSError):
                     self._folder.write(LOCK, [])
-            _kept.discard(self._fd)
+            _lock_fds.discard(self._fd)
             os.close(self._fd)
             self._fd = -1
 
@@ -232,11 +234,11 @@ def boot_id() -> str:
         return ""
 
 
-def _release() -> None:
-    for fd in _kept:
+def _close_inherited_locks() -> None:
+    for fd in _lock_fds:
         with contextlib.suppress(OSError):
             os.close(fd)
-    _kept.clear()
+    _lock_fds.clear()
 
 
-os.register_at_fork(after_in_child=_release)
+os.register_at_fork(after_in_child=_close_inherited_locks)

@@ -22,17 +22,17 @@ def unpack(folder: str, length: int) -> None:
     data = sys.stdin.buffer.read(length)
     if len(data) < length:
         sys.exit(f"seatrial: only {len(data)} of {length} bytes of the agent arrived")
-    fresh = f"{folder}.{os.getpid()}"
+    staging_folder = f"{folder}.{os.getpid()}"
     with tarfile.open(fileobj=io.BytesIO(data), mode="r:gz") as archive:
         if hasattr(tarfile, "data_filter"):  # newer Pythons warn on stderr if no filter is set
             archive.extraction_filter = tarfile.data_filter
-        archive.extractall(fresh)
+        archive.extractall(staging_folder)
     try:
-        os.rename(fresh, folder)
+        os.rename(staging_folder, folder)
     except OSError:
         if not os.path.isdir(folder):
             raise
-        shutil.rmtree(fresh)
+        shutil.rmtree(staging_folder)
 
 
 if __name__ == "__main__":

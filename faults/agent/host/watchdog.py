@@ -20,49 +20,52 @@ from faults.agent.kernel import syscalls
 from faults.agent.undo import UndoLog
 from faults.agent.undo_handlers import undo_all
 
-_WITHIN_S, _AGAIN_S = 8.0, 0.25
+_UNDO_TIMEOUT_S, _UNDO_RETRY_S = 8.0, 0.25
 """Undo retry limit and interval: the clock tracer may still be restoring, or a process exiting."""
-_LOCK_TRIES, _LOCK_AGAIN_S = 100, 0.02
+_LOCK_TRIES, _LOCK_RETRY_S = 100, 0.02
 
 
-def undo_open(folder: StateFolder, undo: UndoLog, by: str, within: float = _WITHIN_S) -> list[dict[str, Any]]:
+def undo_open(
+    folder: StateFolder, undo: UndoLog, by: str, within: float = _UNDO_TIMEOUT_S
+) -> list[dict[str, Any]]:
     """Undo all open records of a locked folder; return those that failed, each with ``why``.
 
     Undone records are appended to ``undone.jsonl`` with ``by`` and the monotonic time ``at``.
     """
-    until = time.monotonic() + within
+    deadline = time.monotonic() + within
     while True:
-        undone, left = undo_all(undo.open(), undo.done)
+        undone, failed = undo_all(undo.open(), undo.done)
         at = round(time.clock_gettime(time.CLOCK_MONOTONIC), 6)
         if undone:
             with contextlib.suppress(OSError):
                 folder.append(UNDONE, [{**record, "by": by, "at": at} for record in undone])
-        if not left or time.monotonic() > until:
-            return left
-        time.sleep(_AGAIN_S)
+        if not failed or time.monotonic() > deadline:
+            return failed
+        time.sleep(_UNDO_RETRY_S)
 
 
 def start(folder: StateFolder, run: str) -> tuple[int, int]:
     """Fork a watchdog of the calling process; returns its pid and pidfd. Raises OSError."""
-    parent = syscalls.pidfd_open(os.getpid())
+    daemon_pidfd = syscalls.pidfd_open(os.getpid())
     pid = os.fork()
     if pid:
-        os.close(parent)
+        os.close(daemon_pidfd)
         return pid, syscalls.pidfd_open(pid)
-    code = 1
+    exit_code = 1
     try:
-        _init_child({folder.fd, parent})
-        _watch(folder, parent, run)
-        code = 0
+        _init_child({folder.fd, daemon_pidfd})
+        _watch(folder, daemon_pidfd, run)
+        exit_code = 0
     except BaseException:
         traceback.print_exc()
     finally:
-        os._exit(code)
+        os._exit(exit_code)
 
 
-def _watch(folder: StateFolder, parent: int, run: str) -> None:
+def _watch(folder: StateFolder, daemon_pidfd: int, run: str) -> None:
+    """Wait for the daemon to exit, then lock its folder and undo its open records."""
     poll = select.poll()
-    poll.register(parent, select.POLLIN)
+    poll.register(daemon_pidfd, select.POLLIN)
     poll.poll()
     for _ in range(_LOCK_TRIES):
         try:
@@ -73,25 +76,25 @@ def _watch(folder: StateFolder, parent: int, run: str) -> None:
             # is about to close.
             if folder.removed:
                 return
-            time.sleep(_LOCK_AGAIN_S)
+            time.sleep(_LOCK_RETRY_S)
     else:
         return
     undo = UndoLog(folder.path)
-    left = undo_open(folder, undo, "watcher")
-    for record in left:
+    failed = undo_open(folder, undo, "watcher")
+    for record in failed:
         print(f"could not undo: {record}", file=sys.stderr)
     lock.release()
 
 
-def _init_child(kept: set[int]) -> None:
-    """Drop the daemon's signal handlers and descriptors (except ``kept``), and rename the process."""
+def _init_child(keep_fds: set[int]) -> None:
+    """Drop the daemon's signal handlers and descriptors (except ``keep_fds``), and rename the process."""
     signal.set_wakeup_fd(-1)
-    for number in (signal.SIGTERM, signal.SIGCHLD):
-        signal.signal(number, signal.SIG_DFL)
-    for number in (signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
+    for signum in (signal.SIGTERM, signal.SIGCHLD):
+        signal.signal(signum, signal.SIG_DFL)
+    for signum in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(signum, signal.SIG_IGN)
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > 2 and int(name) not in kept:
+        if int(name) > 2 and int(name) not in keep_fds:
             with contextlib.suppress(OSError):
                 os.close(int(name))
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:

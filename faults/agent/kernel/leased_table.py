@@ -39,7 +39,7 @@ class LeasedTable:
         self.where = f"the network namespace of {node}"
         self.damaged: str | None = None
         """The external modification that the last check found, if any."""
-        self._name, self._note, self._expressions, self._kept = name, note, rules, kept
+        self._name, self._owner_comment, self._rules_label, self._lease_label = name, note, rules, kept
         with in_namespace(place.namespace):
             self.nft = nft.Nft()
         self._rules: list[bytes] = []
@@ -48,13 +48,16 @@ class LeasedTable:
     def foreign_owner(self) -> str | None:
         """Return the owner of a conflicting table with the same name, or None if there is none."""
         owner = self.nft.table_comment(self._name, family=FAMILY)
-        return None if owner in (None, self._note) else owner or "unknown owner"
+        return None if owner in (None, self._owner_comment) else owner or "unknown owner"
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""
-        first = nft.table(self._name, family=FAMILY, note=self._note)
+        add_table = nft.table(self._name, family=FAMILY, note=self._owner_comment)
         lease = self._lease_commands(left_s) if left_s > 0 else []
-        self.nft.commit([first, nft.delete_table(self._name, family=FAMILY), first, *commands, *lease])
+        # Adding the table first lets the deletion succeed even if the table did not exist.
+        self.nft.commit(
+            [add_table, nft.delete_table(self._name, family=FAMILY), add_table, *commands, *lease]
+        )
         self._rules = self.nft.rules(self._name, family=FAMILY)
         self._generation = self.nft.generation()
         self.damaged = None
@@ -71,8 +74,9 @@ class LeasedTable:
         self._generation += 1
 
     def _lease_commands(self, seconds: float) -> list[bytes]:
-        life_ms = max(1, int(seconds * 1000))
-        return nft.elements(self._name, _ALIVE[0], _PROTOCOLS, timeout_ms=life_ms, family=FAMILY)
+        """Build the commands that fill the ``alive`` set with elements that expire after ``seconds``."""
+        timeout_ms = max(1, int(seconds * 1000))
+        return nft.elements(self._name, _ALIVE[0], _PROTOCOLS, timeout_ms=timeout_ms, family=FAMILY)
 
     def check(self, alive: bool) -> str | None:
         """Describe any external modification of the table.
@@ -82,21 +86,22 @@ class LeasedTable:
         """
         generation = self.nft.generation()
         if generation != self._generation:
-            self.damaged = self._missing(alive)
+            self.damaged = self._describe_damage(alive)
             if not self.damaged:
                 self._generation = generation
         return self.damaged
 
-    def _missing(self, alive: bool) -> str | None:
+    def _describe_damage(self, has_lease: bool) -> str | None:
+        """Describe the first difference between the kernel's table and the installed one, if any."""
         if not self.nft.has_table(self._name, family=FAMILY):
             return f"the nftables table {self._name} is gone from {self.where}"
         if self.nft.rules(self._name, family=FAMILY) != self._rules:
-            return f"the nftables rules {self._expressions} were changed by another program in {self.where}"
+            return f"the nftables rules {self._rules_label} were changed by another program in {self.where}"
         try:
-            if changed := self._changed():
-                return changed
-            if alive and not self.nft.contents(self._name, _ALIVE[0], family=FAMILY):
-                return f"the nftables lease element for {self._kept} is gone from {self.where}"
+            if change := self._changed():
+                return change
+            if has_lease and not self.nft.contents(self._name, _ALIVE[0], family=FAMILY):
+                return f"the nftables lease element for {self._lease_label} is gone from {self.where}"
         except FileNotFoundError:
             return f"one of Seatrial's nftables sets is gone from {self.where}"
         return None
@@ -108,7 +113,7 @@ class LeasedTable:
     def remove(self) -> None:
         """Delete the table if it has this owner's comment, and release the namespace."""
         try:
-            _delete(self.nft, self._name, self._note)
+            _delete_if_owned(self.nft, self._name, self._owner_comment)
         finally:
             self.nft.close()
 
@@ -120,8 +125,8 @@ def alive_set(name: str) -> bytes:
 
 def unless_alive() -> list[bytes]:
     """Return the expressions of the first rule, which accepts all packets after lease expiry."""
-    first = nft.REG32_00
-    return [nft.load_protocol(first), nft.lookup(*_ALIVE, first, missing=True), nft.verdict(nft.ACCEPT)]
+    register = nft.REG32_00
+    return [nft.load_protocol(register), nft.lookup(*_ALIVE, register, missing=True), nft.verdict(nft.ACCEPT)]
 
 
 def remove_from(inode: int, name: str, note: str) -> None:
@@ -131,15 +136,15 @@ def remove_from(inode: int, name: str, note: str) -> None:
         return
     try:
         with in_namespace(namespace):
-            table = nft.Nft()
+            client = nft.Nft()
     finally:
         os.close(namespace)
     try:
-        _delete(table, name, note)
+        _delete_if_owned(client, name, note)
     finally:
-        table.close()
+        client.close()
 
 
-def _delete(table: nft.Nft, name: str, note: str) -> None:
-    if table.table_comment(name, family=FAMILY) == note:
-        table.commit([nft.delete_table(name, family=FAMILY)])
+def _delete_if_owned(client: nft.Nft, name: str, owner_comment: str) -> None:
+    if client.table_comment(name, family=FAMILY) == owner_comment:
+        client.commit([nft.delete_table(name, family=FAMILY)])

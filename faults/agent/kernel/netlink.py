@@ -64,27 +64,30 @@ def attributes(data: bytes) -> dict[int, bytes]:
 
 
 def each(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield each attribute in ``data`` as (type, payload)."""
-    at = 0
-    while at + 4 <= len(data):
-        size, kind = struct.unpack_from("=HH", data, at)
+    """Yield each netlink attribute in ``data`` as (type, payload)."""
+    offset = 0
+    while offset + 4 <= len(data):
+        size, kind = struct.unpack_from("=HH", data, offset)
         if size < 4:
             return
-        yield kind & 0x3FFF, data[at + 4 : at + size]
-        at += (size + 3) & ~3
+        yield kind & 0x3FFF, data[offset + 4 : offset + size]  # the top two bits of the type are flags
+        offset += (size + 3) & ~3  # attributes are aligned to 4 bytes
 
 
 class Netlink:
     """A netlink socket, permanently bound to the network namespace in which it was opened."""
 
     def __init__(self, protocol: int = socket.NETLINK_ROUTE, buffer: int = 4 << 20) -> None:
-        kind = socket.SOCK_RAW | socket.SOCK_CLOEXEC
-        self.socket = socket.socket(socket.AF_NETLINK, kind, protocol)
-        for force, plain in ((_SO_RCVBUFFORCE, socket.SO_RCVBUF), (_SO_SNDBUFFORCE, socket.SO_SNDBUF)):
+        socket_type = socket.SOCK_RAW | socket.SOCK_CLOEXEC
+        self.socket = socket.socket(socket.AF_NETLINK, socket_type, protocol)
+        for privileged_option, option in (
+            (_SO_RCVBUFFORCE, socket.SO_RCVBUF),
+            (_SO_SNDBUFFORCE, socket.SO_SNDBUF),
+        ):
             try:
-                self.socket.setsockopt(socket.SOL_SOCKET, force, buffer)
+                self.socket.setsockopt(socket.SOL_SOCKET, privileged_option, buffer)
             except PermissionError:  # unprivileged: the size is capped at the system maximum
-                self.socket.setsockopt(socket.SOL_SOCKET, plain, buffer)
+                self.socket.setsockopt(socket.SOL_SOCKET, option, buffer)
         self.socket.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         self.socket.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
         self.socket.bind((0, 0))
@@ -114,13 +117,13 @@ class Netlink:
     def transact(self, messages: Iterable[bytes]) -> None:
         """Send all messages in as few calls as possible and wait for every acknowledgement."""
         batch: list[bytes] = []
-        size = 0
-        for one in messages:
-            if batch and size + len(one) > _CHUNK:
+        batch_size = 0
+        for encoded in messages:
+            if batch and batch_size + len(encoded) > _CHUNK:
                 self.acknowledged(self.send(batch))
-                batch, size = [], 0
-            batch.append(one)
-            size += len(one)
+                batch, batch_size = [], 0
+            batch.append(encoded)
+            batch_size += len(encoded)
         if batch:
             self.acknowledged(self.send(batch))
 
@@ -130,12 +133,12 @@ class Netlink:
         self.socket.send(message(kind, REQUEST | flags, body, self._sequence))
         replies: list[bytes] = []
         while True:
-            for answer, _, sequence, data in split(self.socket.recv(1 << 18)):
+            for message_type, _, sequence, data in split(self.socket.recv(1 << 18)):
                 if sequence != self._sequence:
                     continue  # left over from an interrupted exchange
-                if answer == NLMSG_DONE:
+                if message_type == NLMSG_DONE:
                     return replies
-                if answer == NLMSG_ERROR:
+                if message_type == NLMSG_ERROR:
                     problem = error_of(data)
                     if problem:
                         raise problem
@@ -147,11 +150,11 @@ class Netlink:
 
 def split(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """Yield the messages in a received buffer as (type, flags, sequence, body)."""
-    at = 0
-    while at + 16 <= len(data):
-        size, kind, flags, sequence = struct.unpack_from("=IHHI", data, at)
-        yield kind, flags, sequence, data[at + 16 : at + size]
-        at += (size + 3) & ~3
+    offset = 0
+    while offset + 16 <= len(data):
+        size, kind, flags, sequence = struct.unpack_from("=IHHI", data, offset)
+        yield kind, flags, sequence, data[offset + 16 : offset + size]
+        offset += (size + 3) & ~3
 
 
 def error_of(body: bytes) -> OSError | None:
@@ -159,11 +162,13 @@ def error_of(body: bytes) -> OSError | None:
     code = -struct.unpack_from("=i", body)[0]
     if not code:
         return None
+    # After the error code and the request's header (20 bytes), attribute 1 is the kernel's message.
     detail = attributes(body[20:]).get(1, b"").rstrip(b"\0").decode(errors="replace")
     return OSError(code, os.strerror(code) + (f" ({detail})" if detail else ""))
 
 
 def _link_header(index: int = 0, flags: int = 0, change: int = 0) -> bytes:
+    """Encode a ``struct ifinfomsg``. ``change`` is the mask of the flags to set."""
     return struct.pack("=BxHiII", 0, 0, index, flags, change)
 
 
@@ -173,7 +178,7 @@ def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespa
     ``name`` is in the socket's namespace, up and in ``group``. ``peer`` is in ``peer_namespace`` and down.
     """
     queues = attr(_IFLA_NUM_TX_QUEUES, u32(1)) + attr(_IFLA_NUM_RX_QUEUES, u32(1))
-    other = (
+    peer_link = (
         _link_header()
         + attr(_IFLA_IFNAME, text(peer))
         + attr(_IFLA_ADDRESS, peer_address)
@@ -186,7 +191,7 @@ def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespa
         + attr(_IFLA_ADDRESS, address)
         + attr(_IFLA_GROUP, u32(group))
         + queues
-        + nest(_IFLA_LINKINFO, attr(1, b"veth\0"), nest(2, attr(1, other)))
+        + nest(_IFLA_LINKINFO, attr(1, b"veth\0"), nest(2, attr(1, peer_link)))
     )
     return message(RTM_NEWLINK, NEW, body)
 
@@ -203,6 +208,7 @@ def delete_group(group: int) -> bytes:
 
 def address(index: int, ip: bytes, prefix: int) -> bytes:
     """Build a netlink request that assigns an IPv4 address to a network interface."""
+    # struct ifaddrmsg, then IFA_LOCAL (2) and IFA_ADDRESS (1).
     body = struct.pack("=BBBBi", socket.AF_INET, prefix, 0, 0, index) + attr(2, ip) + attr(1, ip)
     return message(RTM_NEWADDR, NEW, body)
 
@@ -213,7 +219,9 @@ def route(to: bytes | None, link: int, *, via: bytes | None = None) -> bytes:
     If ``to`` is None, add the default route.
     """
     scope = SCOPE_UNIVERSE if via else SCOPE_LINK
+    # struct rtmsg for the main table (254), a static route (4) and the unicast type (1).
     body = struct.pack("=BBBBBBBBI", socket.AF_INET, 32 if to else 0, 0, 0, 254, 4, scope, 1, 0)
+    # RTA_DST (1), RTA_GATEWAY (5) and RTA_OIF (4).
     body += (attr(1, to) if to else b"") + (attr(5, via) if via else b"") + attr(4, u32(link))
     return message(RTM_NEWROUTE, NEW, body)
 
@@ -221,10 +229,12 @@ def route(to: bytes | None, link: int, *, via: bytes | None = None) -> bytes:
 def neighbour(link: int, ip: bytes, hardware: bytes) -> bytes:
     """Add a permanent neighbour entry, which avoids ARP requests."""
     body = struct.pack("=BxxxiHBB", socket.AF_INET, link, _NUD_PERMANENT, 0, 0)
+    # NDA_DST (1) is the IP address, and NDA_LLADDR (2) the MAC address.
     return message(RTM_NEWNEIGH, NEW, body + attr(1, ip) + attr(2, hardware))
 
 
 def _traffic_header(link: int, handle: int, parent: int) -> bytes:
+    """Encode a ``struct tcmsg``. The attributes TCA_KIND (1) and TCA_OPTIONS (2) may follow it."""
     return struct.pack("=BxxxiIII", 0, link, handle, parent, 0)
 
 
@@ -266,6 +276,7 @@ def list_qdiscs(socket_: Netlink, link: int = 0) -> list[Qdisc]:
     for body in socket_.ask(RTM_GETQDISC, DUMP, _traffic_header(0, 0, 0)):
         index, handle, parent = struct.unpack_from("=iII", body, 4)
         if link in (0, index):
+            # The 20-byte struct tcmsg is followed by TCA_KIND (1) and TCA_OPTIONS (2).
             fields = attributes(body[20:])
             kind = fields.get(1, b"").rstrip(b"\0").decode()
             qdiscs.append(Qdisc(index, handle, parent, kind, fields.get(2, b"")))

@@ -1,6 +1,7 @@
 """nftables over raw netlink: encoding of batches, sets, maps, chains and rules.
 
-``conditions`` decides which rules to install. A batch is an atomic transaction.
+``conditions`` decides which rules to install. A batch is an atomic transaction. The parameter ``of`` is
+always a table's name. Attribute numbers are the NFTA_ constants of linux/netfilter/nf_tables.h.
 """
 
 from __future__ import annotations
@@ -54,21 +55,24 @@ def _be64(value: int) -> bytes:
     return struct.pack(">Q", value)
 
 
-def _generic(family: int, resource: int = 0) -> bytes:
+def _nfgenmsg(family: int, resource: int = 0) -> bytes:
+    """Encode the header that starts every netfilter message."""
     return struct.pack(">BBH", family, 0, resource)
 
 
 def _command(kind: int, flags: int, body: bytes, family: int = NFPROTO_IPV4) -> bytes:
-    return message(_SUBSYSTEM | kind, REQUEST | flags, _generic(family) + body)
+    """Encode one nftables command of a transaction."""
+    return message(_SUBSYSTEM | kind, REQUEST | flags, _nfgenmsg(family) + body)
 
 
 def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "", owned: bool = False) -> bytes:
     """Create a table unless it exists. ``note`` is its comment. An ``owned`` table ends with the socket."""
     # The nft program's user data format: type (0 for a comment), length, NUL-terminated text.
     comment = note.encode() + b"\0"
-    data = attr(6, bytes([0, len(comment)]) + comment) if note else b""
-    data += attr(2, _be32(_TABLE_OWNER)) if owned else b""
-    return _command(_NEWTABLE, CREATE, attr(1, text(name)) + data, family)
+    # Attribute 6 is NFTA_TABLE_USERDATA, and 2 is NFTA_TABLE_FLAGS.
+    options = attr(6, bytes([0, len(comment)]) + comment) if note else b""
+    options += attr(2, _be32(_TABLE_OWNER)) if owned else b""
+    return _command(_NEWTABLE, CREATE, attr(1, text(name)) + options, family)
 
 
 def delete_table(name: str, *, family: int = NFPROTO_IPV4) -> bytes:
@@ -77,19 +81,26 @@ def delete_table(name: str, *, family: int = NFPROTO_IPV4) -> bytes:
 
 
 def forward_chain(of: str, name: str, priority: int = 0) -> bytes:
-    """Create a base chain at the forward hook, with policy accept."""
+    """Create a base chain in the table ``of`` at the forward hook, with policy accept."""
     return chain(of, name, HOOK_FORWARD, priority)
 
 
 def chain(of: str, name: str, hook: int, priority: int, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Create a base chain at a hook, with policy accept."""
-    where = nest(4, attr(1, _be32(hook)), attr(2, struct.pack(">i", priority)))
-    body = attr(1, text(of)) + attr(3, text(name)) + where + attr(5, _be32(ACCEPT)) + attr(7, text("filter"))
+    """Create a base chain in the table ``of`` at a hook, with policy accept."""
+    hook_attribute = nest(4, attr(1, _be32(hook)), attr(2, struct.pack(">i", priority)))
+    # NFTA_CHAIN_: TABLE (1), NAME (3), HOOK (4), POLICY (5), TYPE (7).
+    body = (
+        attr(1, text(of))
+        + attr(3, text(name))
+        + hook_attribute
+        + attr(5, _be32(ACCEPT))
+        + attr(7, text("filter"))
+    )
     return _command(_NEWCHAIN, CREATE, body, family)
 
 
 def plain_chain(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Create a regular chain, as a target for ``goto``."""
+    """Create a regular chain in the table ``of``, as a target for ``goto``."""
     return _command(_NEWCHAIN, CREATE, attr(1, text(of)) + attr(3, text(name)), family)
 
 
@@ -103,7 +114,12 @@ def new_set(
     flags: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> bytes:
-    """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes)."""
+    """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes).
+
+    ``of`` is the table, and ``number`` is the ID by which rules of the same transaction refer to the set.
+    """
+    # NFTA_SET_: TABLE (1), NAME (2), ID (10), FLAGS (3), KEY_TYPE (4), KEY_LEN (5), DATA_TYPE (6), DATA_LEN
+    # (7).
     body = attr(1, text(of)) + attr(2, text(name)) + attr(10, _be32(number))
     body += attr(3, _be32(flags | (SET_MAP if data else 0))) + attr(4, _be32(key[0])) + attr(5, _be32(key[1]))
     if data:
@@ -112,12 +128,13 @@ def new_set(
 
 
 def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -> bytes:
-    """Build the command that appends a rule to an nftables chain."""
+    """Build the command that appends a rule to a chain of the table ``of``."""
     body = attr(1, text(of)) + attr(2, text(chain)) + nest(4, *expressions)
-    return _command(_NEWRULE, CREATE | 0x800, body, family)
+    return _command(_NEWRULE, CREATE | 0x800, body, family)  # 0x800 is NLM_F_APPEND
 
 
 def _expression(name: str, *parts: bytes) -> bytes:
+    """Encode one expression of a rule, from the kernel's name for it and its attributes."""
     return nest(1, attr(1, text(name)), nest(2, *parts))
 
 
@@ -128,21 +145,23 @@ def load_protocol(register: int) -> bytes:
 
 def load_meta(what: int, register: int) -> bytes:
     """Load a packet's ``META_`` field. Numbers are in host byte order."""
-    return _expression("meta", attr(2, _be32(what)), attr(1, _be32(register)))
+    return _expression("meta", attr(2, _be32(what)), attr(1, _be32(register)))  # key, destination
 
 
 def set_meta(what: int, register: int) -> bytes:
     """Set the packet's mark or its priority from a register."""
-    return _expression("meta", attr(2, _be32(what)), attr(3, _be32(register)))
+    return _expression("meta", attr(2, _be32(what)), attr(3, _be32(register)))  # key, source
 
 
 def same(register: int, value: bytes) -> bytes:
     """Match if the register equals ``value``."""
+    # NFTA_CMP_: SREG (1), OP (2, where 0 is NFT_CMP_EQ), DATA (3).
     return _expression("cmp", attr(1, _be32(register)), attr(2, _be32(0)), nest(3, attr(1, value)))
 
 
 def differs(register: int, value: bytes) -> bytes:
     """Match if the register differs from ``value``."""
+    # NFTA_CMP_: SREG (1), OP (2, where 1 is NFT_CMP_NEQ), DATA (3).
     return _expression("cmp", attr(1, _be32(register)), attr(2, _be32(1)), nest(3, attr(1, value)))
 
 
@@ -172,27 +191,31 @@ def set_mark(register: int) -> bytes:
 
 def load_network(offset: int, length: int, register: int) -> bytes:
     """Load bytes of the network header."""
+    # NFTA_PAYLOAD_: DREG (1), BASE (2, where 1 is the network header), OFFSET (3), LEN (4).
     parts = (attr(1, _be32(register)), attr(2, _be32(1)), attr(3, _be32(offset)), attr(4, _be32(length)))
     return _expression("payload", *parts)
 
 
 def load_transport(offset: int, length: int, register: int) -> bytes:
     """Load bytes of the transport header. The rule does not match packets without that header."""
+    # NFTA_PAYLOAD_: DREG (1), BASE (2, where 2 is the transport header), OFFSET (3), LEN (4).
     parts = (attr(1, _be32(register)), attr(2, _be32(2)), attr(3, _be32(offset)), attr(4, _be32(length)))
     return _expression("payload", *parts)
 
 
 def load_payload(offset: int, length: int, register: int) -> bytes:
     """Load bytes of the TCP or UDP payload (Linux 6.0). The rule does not match shorter packets."""
+    # NFTA_PAYLOAD_: DREG (1), BASE (2, where 3 follows the transport header), OFFSET (3), LEN (4).
     parts = (attr(1, _be32(register)), attr(2, _be32(3)), attr(3, _be32(offset)), attr(4, _be32(length)))
     return _expression("payload", *parts)
 
 
 def masked(register: int, mask: bytes) -> bytes:
     """Keep only the bits of ``mask`` in a register."""
+    # NFTA_BITWISE_: SREG (1), DREG (2), LEN (3), MASK (4), XOR (5).
     parts = (attr(1, _be32(register)), attr(2, _be32(register)), attr(3, _be32(len(mask))))
-    zero = nest(5, attr(1, bytes(len(mask))))
-    return _expression("bitwise", *parts, nest(4, attr(1, mask)), zero)
+    xor_with_zero = nest(5, attr(1, bytes(len(mask))))
+    return _expression("bitwise", *parts, nest(4, attr(1, mask)), xor_with_zero)
 
 
 def lookup(name: str, number: int, register: int, *, into: int | None = None, missing: bool = False) -> bytes:
@@ -200,6 +223,7 @@ def lookup(name: str, number: int, register: int, *, into: int | None = None, mi
 
     For a map, load the mapped value into register ``into``.
     """
+    # NFTA_LOOKUP_: SET (1), SREG (2), SET_ID (4), DREG (3), FLAGS (5, where 1 inverts the match).
     body = [attr(1, text(name)), attr(2, _be32(register)), attr(4, _be32(number))]
     if into is not None:
         body.append(attr(3, _be32(into)))
@@ -210,6 +234,7 @@ def lookup(name: str, number: int, register: int, *, into: int | None = None, mi
 
 def count_in_set(name: str, number: int, register: int, timeout_ms: int) -> bytes:
     """Count the packet in the dynamic set's element for the register's value, and renew its timeout."""
+    # NFTA_DYNSET_: SET_NAME (1), SET_ID (2), OP (3, where 1 is update), SREG_KEY (4), TIMEOUT (6), EXPR (7).
     update = (attr(1, text(name)), attr(2, _be32(number)), attr(3, _be32(1)), attr(4, _be32(register)))
     return _expression("dynset", *update, attr(6, _be64(timeout_ms)), nest(7, attr(1, text("counter"))))
 
@@ -221,8 +246,8 @@ def verdict(code: int) -> bytes:
 
 def go_to(chain: str) -> bytes:
     """Continue in another chain without returning (``goto``)."""
-    code = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
-    return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, code)))
+    goto_verdict = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
+    return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, goto_verdict)))
 
 
 def queue(number: int, *, native: bool) -> bytes:
@@ -230,16 +255,21 @@ def queue(number: int, *, native: bool) -> bytes:
 
     ``native`` selects the nftables ``queue`` expression instead of the iptables NFQUEUE target.
     """
+    # Both forms give the queue's number, a count of one queue, and the bypass flag.
     if native:
         return _expression(
-            "queue", *(attr(i, struct.pack(">H", v)) for i, v in ((1, number), (2, 1), (3, 1)))
+            "queue",
+            *(
+                attr(attribute, struct.pack(">H", value))
+                for attribute, value in ((1, number), (2, 1), (3, 1))
+            ),
         )
-    info = struct.pack("=HHHxx", number, 1, 1)
-    return _expression("target", attr(1, text("NFQUEUE")), attr(2, _be32(3)), attr(3, info))
+    target_info = struct.pack("=HHHxx", number, 1, 1)
+    return _expression("target", attr(1, text("NFQUEUE")), attr(2, _be32(3)), attr(3, target_info))
 
 
 def flush(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Build the command that empties an nftables set."""
+    """Build the command that empties a set of the table ``of``."""
     return _command(_DELSETELEM, 0, attr(1, text(of)) + attr(2, text(name)), family)
 
 
@@ -251,7 +281,10 @@ def elements(
     timeout_ms: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> list[bytes]:
-    """Add elements to a set or pairs to a map. They expire after ``timeout_ms`` unless it is 0."""
+    """Add elements to a set or pairs to a map. They expire after ``timeout_ms`` unless it is 0.
+
+    ``of`` is the table, ``name`` the set, and ``what`` the keys or the key-value pairs.
+    """
     items: list[bytes] = []
     timeout_attr = attr(4, _be64(timeout_ms)) if timeout_ms else b""
     if isinstance(what, Mapping):
@@ -260,10 +293,10 @@ def elements(
     else:
         items.extend(nest(1, nest(1, attr(1, key)), timeout_attr) for key in what)
     header = attr(1, text(of)) + attr(2, text(name))
-    step = _ELEMENTS_PER_MESSAGE
+    batch_size = _ELEMENTS_PER_MESSAGE
     return [
-        _command(_NEWSETELEM, CREATE, header + nest(3, *items[i : i + step]), family)
-        for i in range(0, len(items), step)
+        _command(_NEWSETELEM, CREATE, header + nest(3, *items[start : start + batch_size]), family)
+        for start in range(0, len(items), batch_size)
     ]
 
 
@@ -280,10 +313,12 @@ class Nft(Netlink):
     def commit_prepared(self, batch: bytes) -> None:
         """Commit a transaction that ``prepare`` encoded in advance."""
         self._sequence += 1
+        # Write the sequence number (byte 8 of a message) into the first message and the last command. The
+        # four trailing bytes, which are not sent, hold the offset of that command.
         raw = bytearray(batch)
         struct.pack_into("=I", raw, 8, self._sequence)
-        last = struct.unpack_from("=I", raw, len(raw) - 4)[0]
-        struct.pack_into("=I", raw, last + 8, self._sequence)
+        last_command_offset = struct.unpack_from("=I", raw, len(raw) - 4)[0]
+        struct.pack_into("=I", raw, last_command_offset + 8, self._sequence)
         self.socket.send(raw[:-4])
         problem: OSError | None = None
         while True:
@@ -299,24 +334,26 @@ class Nft(Netlink):
 
     def generation(self) -> int:
         """Return the ruleset generation, which any transaction in this namespace increments."""
-        answer = self.ask(_SUBSYSTEM | _GETGEN, 0, _generic(0))[0]
-        return int(struct.unpack(">I", attributes(answer[4:])[1])[0])
+        reply = self.ask(_SUBSYSTEM | _GETGEN, 0, _nfgenmsg(0))[0]
+        return int(struct.unpack(">I", attributes(reply[4:])[1])[0])
 
     def has_table(self, name: str, *, family: int = NFPROTO_IPV4) -> bool:
         """Return whether the table exists and is not dormant."""
         try:
-            answer = self.ask(_SUBSYSTEM | _GETTABLE, 0, _generic(family) + attr(1, text(name)))
+            reply = self.ask(_SUBSYSTEM | _GETTABLE, 0, _nfgenmsg(family) + attr(1, text(name)))
         except FileNotFoundError:
             return False
-        return attributes(answer[0][4:]).get(2, _be32(0)) == _be32(0)
+        # Attribute 2 holds the table's flags, which include the dormant flag.
+        return attributes(reply[0][4:]).get(2, _be32(0)) == _be32(0)
 
     def table_comment(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
         """Return a table's comment (possibly empty), or None if the table does not exist."""
         try:
-            answer = self.ask(_SUBSYSTEM | _GETTABLE, 0, _generic(family) + attr(1, text(name)))
+            reply = self.ask(_SUBSYSTEM | _GETTABLE, 0, _nfgenmsg(family) + attr(1, text(name)))
         except FileNotFoundError:
             return None
-        data = attributes(answer[0][4:]).get(6, b"")
+        # Attribute 6 is the user data: (type, length, value) entries, of which type 0 is the comment.
+        data = attributes(reply[0][4:]).get(6, b"")
         while len(data) >= 2:
             kind, size = data[0], data[1]
             if kind == 0:
@@ -325,36 +362,42 @@ class Nft(Netlink):
         return ""
 
     def rules(self, of: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
-        """Dump a table's rules as raw bytes, for comparison with an earlier dump."""
-        body = _generic(family) + attr(1, text(of))
-        return [r[4:] for r in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _of(r) == of]
+        """Dump the rules of the table ``of`` as raw bytes, for comparison with an earlier dump."""
+        body = _nfgenmsg(family) + attr(1, text(of))
+        return [
+            reply[4:] for reply in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _table_of_rule(reply) == of
+        ]
 
     def dump_set(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
         """Return the raw messages that list a set's elements. Raises FileNotFoundError."""
         return self.ask(
-            _SUBSYSTEM | _GETSETELEM, DUMP, _generic(family) + attr(1, text(of)) + attr(2, text(name))
+            _SUBSYSTEM | _GETSETELEM, DUMP, _nfgenmsg(family) + attr(1, text(of)) + attr(2, text(name))
         )
 
     def contents(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> dict[bytes, bytes]:
         """Return a set's keys and values (empty unless it is a map). Raises FileNotFoundError."""
         elements: dict[bytes, bytes] = {}
         for part in self.dump_set(of, name, family=family):
-            for _, one in each(attributes(part[4:]).get(3, b"")):
-                fields = attributes(one)
-                data = attributes(fields[2]).get(1, b"") if 2 in fields else b""
-                elements[attributes(fields[1])[1]] = data
+            # Attribute 3 lists the elements. Each has a key (1) and, in a map, a value (2).
+            for _, element in each(attributes(part[4:]).get(3, b"")):
+                fields = attributes(element)
+                value = attributes(fields[2]).get(1, b"") if 2 in fields else b""
+                elements[attributes(fields[1])[1]] = value
         return elements
 
 
-def _of(answer: bytes) -> str:
-    return attributes(answer[4:]).get(1, b"").rstrip(b"\0").decode()
+def _table_of_rule(reply: bytes) -> str:
+    """Return the name of the table that a dumped rule belongs to."""
+    return attributes(reply[4:]).get(1, b"").rstrip(b"\0").decode()
 
 
 def prepare(commands: Sequence[bytes]) -> bytes:
     """Encode a transaction, followed by the offset of its last command, which requests the ACK."""
-    begin = message(_BATCH_BEGIN, REQUEST, _generic(0, 10))
-    end = message(_BATCH_END, REQUEST, _generic(0, 10))
-    head = begin + b"".join(commands[:-1])
-    last = bytearray(commands[-1])
-    struct.pack_into("=H", last, 6, struct.unpack_from("=H", last, 6)[0] | ACK)
-    return head + bytes(last) + end + struct.pack("=I", len(head))
+    # Resource 10 is the nftables subsystem.
+    begin = message(_BATCH_BEGIN, REQUEST, _nfgenmsg(0, 10))
+    end = message(_BATCH_END, REQUEST, _nfgenmsg(0, 10))
+    before_last = begin + b"".join(commands[:-1])
+    last_command = bytearray(commands[-1])
+    # The flags are at byte 6 of the netlink header.
+    struct.pack_into("=H", last_command, 6, struct.unpack_from("=H", last_command, 6)[0] | ACK)
+    return before_last + bytes(last_command) + end + struct.pack("=I", len(before_last))

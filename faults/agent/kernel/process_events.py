@@ -54,6 +54,8 @@ class ProcessEvents:
                 self.overflows += 1
                 continue
             kind, first, second, third, fourth = _EVENT.unpack_from(data.ljust(_EVENT.size, b"\0"))
+            # A fork has the parent's thread and process IDs, then the child's. An exec or exit has the thread
+            # and process IDs, then an exit's wait status. Only a main thread has both IDs equal.
             if kind == FORK and third == fourth:
                 yield ProcessEvent(kind, third, second)
             elif kind in (EXEC, EXIT) and first == second:
@@ -65,5 +67,6 @@ class ProcessEvents:
             self._request(_IGNORE)
 
     def _request(self, operation: int) -> None:
+        """Send ``_LISTEN`` or ``_IGNORE`` to the process connector, in a ``struct cn_msg``."""
         body = struct.pack("=4I2HI", _CN_PROC, _CN_PROC, 0, 0, 4, 0, operation)
         self.socket.send(message(_NLMSG_DONE, 0, body))

@@ -19,6 +19,8 @@ _AT_FDCWD, _PATH_MAX = -100, 4096
 
 
 class _Abi(NamedTuple):
+    """An architecture's AUDIT_ARCH value, the number of seccomp(2), and the intercepted calls by number."""
+
     audit: int
     seccomp: int
     calls: dict[int, str]
@@ -78,31 +80,43 @@ class Call(NamedTuple):
             if self.name == "sync":
                 return []
             if self.name == "msync":
-                return self._mapped_files(first, first + second)
+                return self._mapped_files(first, first + second)  # address and length
             if self.name in SYNC_CALLS:
-                return [self._descriptor(first)]
+                return [self._path_of_fd(first)]
             if self.name in ("open", "openat"):
-                return [self._path(_AT_FDCWD, first) if self.name == "open" else self._path(first, second)]
+                return [
+                    self._read_path(_AT_FDCWD, first)
+                    if self.name == "open"
+                    else self._read_path(first, second)
+                ]
             if self.name == "rename":
-                return [self._path(_AT_FDCWD, second), self._path(_AT_FDCWD, first)]
-            return [self._path(third, fourth), self._path(first, second)]
+                return [self._read_path(_AT_FDCWD, second), self._read_path(_AT_FDCWD, first)]
+            # renameat(old directory, old path, new directory, new path)
+            return [self._read_path(third, fourth), self._read_path(first, second)]
         except (OSError, OverflowError):
             return []
 
     def _mapped_files(self, start: int, end: int) -> list[str]:
+        """Return the files that the caller has mapped within an address range."""
         with open(f"/proc/{self.thread}/maps", "rb") as file:
             mappings = re.findall(rb"(?m)^(\w+)-(\w+) [^/\n]*(/.*)$", file.read())
-        return [os.fsdecode(path) for a, b, path in mappings if int(a, 16) < end and start < int(b, 16)]
+        return [
+            os.fsdecode(path)
+            for map_start, map_end, path in mappings
+            if int(map_start, 16) < end and start < int(map_end, 16)
+        ]
 
-    def _descriptor(self, argument: int) -> str:
-        number = ctypes.c_int(argument).value
-        return os.readlink(f"/proc/{self.thread}/" + ("cwd" if number == _AT_FDCWD else f"fd/{number}"))
+    def _path_of_fd(self, argument: int) -> str:
+        """Return the path behind a descriptor argument of the call, which may be AT_FDCWD."""
+        fd = ctypes.c_int(argument).value
+        return os.readlink(f"/proc/{self.thread}/" + ("cwd" if fd == _AT_FDCWD else f"fd/{fd}"))
 
-    def _path(self, directory: int, address: int) -> str:
+    def _read_path(self, directory_fd: int, address: int) -> str:
+        """Read a path argument from the caller's memory, and resolve it relative to a directory descriptor."""
         with open(f"/proc/{self.thread}/mem", "rb", buffering=0) as memory:
             path = os.fsdecode(os.pread(memory.fileno(), _PATH_MAX, address).partition(b"\0")[0])
         if not os.path.isabs(path):
-            path = os.path.join(self._descriptor(directory), path)
+            path = os.path.join(self._path_of_fd(directory_fd), path)
         return os.path.join(os.path.realpath(os.path.dirname(path)), os.path.basename(path))
 
 
@@ -115,30 +129,36 @@ def unsupported_reason() -> str:
     return "" if os.path.exists("/proc/sys/kernel/seccomp") else "the kernel has no seccomp filters"
 
 
-def _program(abi: _Abi) -> list[tuple[int, int, int, int]]:
-    """Build the BPF instructions of the filter."""
+def _build_filter(abi: _Abi) -> list[tuple[int, int, int, int]]:
+    """Build the BPF instructions of the filter.
+
+    An instruction is (opcode, jump if true, jump if false, operand). It loads from ``struct seccomp_data``,
+    which has the call's number at offset 0, the architecture at 4, and the arguments from 16.
+    """
     allow, notify = (_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _NOTIFY)
     program = [(_LOAD, 0, 0, 4), (_JUMP_IF_EQUAL, 1, 0, abi.audit), allow, (_LOAD, 0, 0, 0)]
     for number, name in abi.calls.items():
-        decide = [notify]
+        decision = [notify]
         if name in _REQUIRED_FLAGS:
             argument, mask = _REQUIRED_FLAGS[name]
-            decide = [(_LOAD, 0, 0, 16 + 8 * argument), (_JUMP_IF_SET, 0, 1, mask), notify, allow]
-        program += [(_JUMP_IF_EQUAL, 0, len(decide), number), *decide]
+            decision = [(_LOAD, 0, 0, 16 + 8 * argument), (_JUMP_IF_SET, 0, 1, mask), notify, allow]
+        program += [(_JUMP_IF_EQUAL, 0, len(decision), number), *decision]
     return [*program, allow]
 
 
 def install() -> int:
     """Filter this process and its future descendants; return the listener. Raises OSError."""
     abi = _ABIS[_MACHINE]
-    program = _program(abi)
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
-    header = struct.pack("HP", len(program), ctypes.addressof(code))
+    program = _build_filter(abi)
+    bytecode = ctypes.create_string_buffer(
+        b"".join(struct.pack("HBBI", *instruction) for instruction in program)
+    )
+    sock_fprog = struct.pack("HP", len(program), ctypes.addressof(bytecode))
     libc = ctypes.CDLL(None, use_errno=True)
     # Signals do not interrupt a real fsync. Linux 5.19 added the flag that preserves this.
-    listener: int = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER | _WAIT_KILLABLE, header)
+    listener: int = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER | _WAIT_KILLABLE, sock_fprog)
     if listener < 0 and ctypes.get_errno() == errno.EINVAL:
-        listener = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER, header)
+        listener = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER, sock_fprog)
     if listener < 0:
         raise OSError(ctypes.get_errno(), f"seccomp: {os.strerror(ctypes.get_errno())}")
     return listener

@@ -26,6 +26,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def _check(result: int, operation: str) -> None:
+    """Raise OSError with the current errno if a libc call returned a negative result."""
     if result < 0:
         code = ctypes.get_errno()
         raise OSError(code, f"{operation}: {os.strerror(code)}")
@@ -55,11 +56,11 @@ def unmount(target: str) -> None:
 
 def syncfs(folder: str) -> None:
     """Flush the file system that contains ``folder``."""
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        _check(_libc.syncfs(handle), f"syncfs {folder}")
+        _check(_libc.syncfs(fd), f"syncfs {folder}")
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 def inotify_init() -> int:
@@ -87,17 +88,18 @@ def reconfigure(target: str, *, flag: str | None = None, **values: str) -> None:
     Unlike a remount with mount(2), this preserves all other options, including per-mount options.
     """
     path = ctypes.c_char_p(target.encode())
-    handle = _libc.syscall(_FSPICK, _AT_FDCWD, path, _FSPICK_CLOEXEC)
-    _check(handle, f"fspick {target}")
+    fd = _libc.syscall(_FSPICK, _AT_FDCWD, path, _FSPICK_CLOEXEC)
+    _check(fd, f"fspick {target}")
     try:
+        # fsconfig command 0 sets a flag, and command 1 a string option.
         if flag is not None:
-            _check(_libc.syscall(_FSCONFIG, handle, 0, flag.encode(), None, 0), f"set {flag} of {target}")
+            _check(_libc.syscall(_FSCONFIG, fd, 0, flag.encode(), None, 0), f"set {flag} of {target}")
         for name, value in values.items():
             arguments = (name.encode(), value.encode(), 0)
-            _check(_libc.syscall(_FSCONFIG, handle, 1, *arguments), f"set {name} of {target}")
-        _check(_libc.syscall(_FSCONFIG, handle, _RECONFIGURE, None, None, 0), f"reconfigure {target}")
+            _check(_libc.syscall(_FSCONFIG, fd, 1, *arguments), f"set {name} of {target}")
+        _check(_libc.syscall(_FSCONFIG, fd, _RECONFIGURE, None, None, 0), f"reconfigure {target}")
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 def die_with_parent(signal_number: int) -> None:

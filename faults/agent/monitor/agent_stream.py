@@ -10,8 +10,8 @@ from typing import Any
 
 from faults.agent.monitor.event_loop import MonitorLoop
 
-_MUCH = 4 << 20
-_TOO_MUCH = 256 << 20
+_BACKLOG_BYTES = 4 << 20
+_MAX_BUFFERED_BYTES = 256 << 20
 
 
 class AgentStream:
@@ -20,16 +20,16 @@ class AgentStream:
     def __init__(
         self, loop: MonitorLoop, sock: socket.socket, take: Callable[[bytes], None], ended: Callable[[], None]
     ) -> None:
-        self._loop, self._sock, self._take, self._ended = loop, sock, take, ended
-        self._in: list[bytes] = []
-        self._out = bytearray()
+        self._loop, self._sock, self._on_line, self._on_end = loop, sock, take, ended
+        self._partial_line: list[bytes] = []
+        self._output = bytearray()
         sock.setblocking(False)
-        loop.watch(sock.fileno(), select.EPOLLIN, self._ready)
+        loop.watch(sock.fileno(), select.EPOLLIN, self._on_ready)
 
     @property
     def is_backlogged(self) -> bool:
         """Whether the output buffer is above its backpressure threshold."""
-        return len(self._out) > _MUCH
+        return len(self._output) > _BACKLOG_BYTES
 
     def send(self, message: dict[str, Any]) -> None:
         """Send a JSON object, buffering it if the socket is full."""
@@ -37,35 +37,37 @@ class AgentStream:
 
     def send_line(self, line: bytes) -> None:
         """Send an encoded line, appending the newline."""
-        had = bool(self._out)
-        self._out += line + b"\n"
-        if len(self._out) > _TOO_MUCH:
-            self._ended()
-        elif not had:
+        was_buffering = bool(self._output)
+        self._output += line + b"\n"
+        if len(self._output) > _MAX_BUFFERED_BYTES:
+            self._on_end()
+        elif not was_buffering:
             self._flush()
-            if self._out:
+            if self._output:
                 self._loop.change(self._sock.fileno(), select.EPOLLIN | select.EPOLLOUT)
 
     def _flush(self) -> None:
+        """Send buffered output until the buffer is empty or the socket is full."""
         try:
-            while self._out:
-                with memoryview(self._out) as view:
+            while self._output:
+                with memoryview(self._output) as view:
                     sent = self._sock.send(view[: 1 << 18])
-                del self._out[:sent]
+                del self._output[:sent]
         except BlockingIOError:
             return
         except OSError:
-            self._ended()
+            self._on_end()
 
-    def _ready(self, events: int) -> None:
-        if events & select.EPOLLOUT and self._out:
+    def _on_ready(self, events: int) -> None:
+        if events & select.EPOLLOUT and self._output:
             self._flush()
-            if not self._out:
+            if not self._output:
                 self._loop.change(self._sock.fileno(), select.EPOLLIN)
         if events & ~select.EPOLLOUT:
             self._receive()
 
     def _receive(self) -> None:
+        """Read what is available, and pass on each non-blank line that it completes."""
         try:
             data = self._sock.recv(1 << 18)
         except BlockingIOError:
@@ -73,13 +75,13 @@ class AgentStream:
         except OSError:
             data = b""
         if not data:
-            self._ended()
+            self._on_end()
             return
         if b"\n" not in data:
-            self._in.append(data)
+            self._partial_line.append(data)
             return
-        *lines, rest = (b"".join(self._in) + data).split(b"\n")
-        self._in = [rest] if rest else []
+        *lines, rest = (b"".join(self._partial_line) + data).split(b"\n")
+        self._partial_line = [rest] if rest else []
         for line in lines:
             if line.strip():
-                self._take(line)
+                self._on_line(line)

@@ -13,10 +13,10 @@ RUNTIME_INIT_PREFIX = "runc:["
 def pids_in(folder: str) -> list[int]:
     """Return the PIDs in a cgroup and its descendants. A missing cgroup has none."""
     pids: list[int] = []
-    for inside, _, files in os.walk(folder):
-        if "cgroup.procs" in files and _MONITOR not in os.path.basename(inside):
+    for cgroup, _, files in os.walk(folder):
+        if "cgroup.procs" in files and _MONITOR not in os.path.basename(cgroup):
             try:
-                with open(os.path.join(inside, "cgroup.procs")) as file:
+                with open(os.path.join(cgroup, "cgroup.procs")) as file:
                     pids += [int(line) for line in file]
             except OSError:
                 continue

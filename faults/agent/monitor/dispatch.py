@@ -18,7 +18,7 @@ class Request:
     """A request's fields and its single reply."""
 
     def __init__(self, link: AgentStream, number: Any, fields: dict[str, Any]) -> None:
-        self._link, self._number, self.fields = link, number, fields
+        self._stream, self._id, self.fields = link, number, fields
         self._answered = False
 
     def ok(self, result: Any) -> None:
@@ -34,7 +34,7 @@ class Request:
     def respond(self, reply: dict[str, Any]) -> None:
         """Send a reply with the request's ID added. Later replies are ignored."""
         if not self._answered:
-            self._link.send({"id": self._number, **reply})
+            self._stream.send({"id": self._id, **reply})
             self._answered = True
 
     def number(self, name: str, default: float, least: float, most: float) -> float:
@@ -63,7 +63,10 @@ class Request:
 def dispatch_request(
     link: AgentStream, line: bytes, known: Mapping[str, Callable[[Request], None]], who: str
 ) -> None:
-    """Dispatch a request to its handler in ``known``, turning any exception into an error reply."""
+    """Dispatch a request to its handler in ``known``, turning any exception into an error reply.
+
+    ``who`` names the serving process in error messages.
+    """
     try:
         fields = json.loads(line)
     except (ValueError, RecursionError):
@@ -73,15 +76,15 @@ def dispatch_request(
         return
     request = Request(link, fields.get("id"), fields)
     name = fields.get("do")
-    call = known.get(name) if isinstance(name, str) else None
+    handler = known.get(name) if isinstance(name, str) else None
     try:
-        if call is None:
+        if handler is None:
             raise Refused(f"{who} does not support the request {name!r}")
-        call(request)
+        handler(request)
     except Refused as error:
         request.failed(error)
     except OSError as error:
         request.failed(Refused(f"{name}: {error.strerror or error}", "failed"))
     except Exception as error:  # an unexpected field type must not crash the process
-        missing = f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
-        request.failed(Refused(f"{name}: {missing}"))
+        detail = f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
+        request.failed(Refused(f"{name}: {detail}"))

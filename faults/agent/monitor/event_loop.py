@@ -41,13 +41,13 @@ class MonitorLoop:
         self._epoll = select.epoll()
         self._handlers: dict[int, Callable[[int], None]] = {}
         self._timers: list[tuple[float, int, MonitorTimer]] = []
-        self._order = count()
-        self._alive = True
+        self._sequence = count()
+        self._running = True
 
     def at(self, when: float, call: Callable[[], None]) -> MonitorTimer:
         """Call once at ``when`` (monotonic seconds), or as soon as possible if that has passed."""
         timer = MonitorTimer(call)
-        heapq.heappush(self._timers, (when, next(self._order), timer))
+        heapq.heappush(self._timers, (when, next(self._sequence), timer))
         return timer
 
     def watch(self, fd: int, events: int, call: Callable[[int], None]) -> None:
@@ -75,34 +75,34 @@ class MonitorLoop:
 
         def step() -> None:
             try:
-                when = next(work)
-            except StopIteration as end:
+                resume_at = next(work)
+            except StopIteration as finished:
                 try:
-                    done(end.value)
+                    done(finished.value)
                 except Exception as error:
                     failed(error)
             except Exception as error:
                 failed(error)
             else:
-                self.at(monotonic() if when is None else when, step)
+                self.at(monotonic() if resume_at is None else resume_at, step)
 
         self.at(monotonic(), step)
 
     def stop(self) -> None:
         """Make ``run`` return after the current iteration."""
-        self._alive = False
+        self._running = False
 
     def run(self) -> None:
         """Dispatch events until ``stop`` is called."""
         timers, handlers, poll = self._timers, self._handlers, self._epoll.poll
-        while self._alive:
+        while self._running:
             now = monotonic()
             while timers and timers[0][0] <= now:
                 call = heapq.heappop(timers)[2].call
                 if call is not None:
                     call()
-            wait = max(0.0, timers[0][0] - monotonic()) if timers else -1
-            for fd, events in poll(wait, 512):
+            timeout_s = max(0.0, timers[0][0] - monotonic()) if timers else -1
+            for fd, events in poll(timeout_s, 512):
                 handler = handlers.get(fd)
                 if handler is not None:
                     handler(events)

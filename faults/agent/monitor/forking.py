@@ -20,34 +20,35 @@ def fork(connection: socket.socket, name: str, serve: Callable[[socket.socket, i
     ``serve`` receives ``connection``, which is closed in the parent, and a pidfd of the parent. The child
     inherits no signal handlers, and no other descriptors except stderr.
     """
-    parent = syscalls.pidfd_open(os.getpid())
+    parent_pidfd = syscalls.pidfd_open(os.getpid())
     pid = os.fork()
     if pid:
-        os.close(parent)
+        os.close(parent_pidfd)
         connection.close()
         return pid
-    code = 1
+    exit_code = 1
     try:
-        _init_child({connection.fileno(), parent}, name)
-        serve(connection, parent)
-        code = 0
+        _init_child({connection.fileno(), parent_pidfd}, name)
+        serve(connection, parent_pidfd)
+        exit_code = 0
     except BaseException:
         traceback.print_exc()
     finally:
-        os._exit(code)
+        os._exit(exit_code)
 
 
-def _init_child(kept: set[int], comm_name: str) -> None:
+def _init_child(keep_fds: set[int], comm_name: str) -> None:
+    """Reset the inherited signals and descriptors, raise the limits and priority, and name the process."""
     signal.set_wakeup_fd(-1)
-    for number in (signal.SIGTERM, signal.SIGCHLD, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
-        signal.signal(number, signal.SIG_DFL)
+    for signum in (signal.SIGTERM, signal.SIGCHLD, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+        signal.signal(signum, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
-    null = os.open(os.devnull, os.O_RDWR)
-    for standard in (0, 1):
-        os.dup2(null, standard)
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    for standard_fd in (0, 1):
+        os.dup2(null_fd, standard_fd)
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > 2 and int(name) not in kept:
+        if int(name) > 2 and int(name) not in keep_fds:
             with contextlib.suppress(OSError):  # listdir's own descriptor is already closed
                 os.close(int(name))
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -48,11 +48,11 @@ class Monitor:
 
     def __init__(self, loop: MonitorLoop, connection: socket.socket) -> None:
         self._loop = loop
-        self._link = AgentStream(loop, connection, self._handle_line, loop.stop)
-        emit = self._link.send
+        self._stream = AgentStream(loop, connection, self._handle_line, loop.stop)
+        emit = self._stream.send
         self._nodes = WatchedNodes()
-        self._beats = Heartbeats(loop, self._nodes, self._heartbeat)
-        self._sweeper = ReachabilityScanner(loop, self._nodes)
+        self._heartbeats = Heartbeats(loop, self._nodes, self._on_heartbeat_event)
+        self._scanner = ReachabilityScanner(loop, self._nodes)
         self._survey = RouteSurvey(self._nodes)
         self._sockets = Sockets(self._nodes)
         self._udp = UdpFlows(self._nodes)
@@ -66,15 +66,15 @@ class Monitor:
             self._nodes,
             self._router,
             self._sockets,
-            self._sweeper,
+            self._scanner,
             emit,
-            lambda: self._link.is_backlogged,
+            lambda: self._stream.is_backlogged,
             self._udp,
         )
         self._stalls = HostStallDetector(loop, self._nodes, emit)
         self._tail = Tail(loop, emit)
-        self._loads = LoadRelay(loop, self._link, self._nodes.describe)
-        self._known: dict[str, Callable[[Request], None]] = {
+        self._workloads = LoadRelay(loop, self._stream, self._nodes.describe)
+        self._handlers: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
             "watch": self._do_watch,
             "sweep": self._do_sweep,
@@ -97,69 +97,75 @@ class Monitor:
             "crash_line": self._do_crash_line,
             "logged": self._do_logged,
             "processes": self._do_processes,
-            "load": self._loads.load,
-            "unload": self._loads.ask,
-            "hand_over": self._loads.ask,
-            "acknowledged": self._loads.ask,
-            "seek": self._loads.ask,
-            "drop": self._loads.ask,
+            "load": self._workloads.load,
+            "unload": self._workloads.ask,
+            "hand_over": self._workloads.ask,
+            "acknowledged": self._workloads.ask,
+            "seek": self._workloads.ask,
+            "drop": self._workloads.ask,
         }
 
     def close(self) -> None:
         """Release all resources."""
-        self._loads.close()
+        self._workloads.close()
         self._observer.observe(None)
-        parts = (self._beats, self._measurer, self._tail, self._router, self._sweeper, self._sockets)
+        parts = (self._heartbeats, self._measurer, self._tail, self._router, self._scanner, self._sockets)
         for part in (*parts, self._survey, self._forwarder, self._udp, self._traffic, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
-        dispatch_request(self._link, line, self._known, "the monitor process")
+        dispatch_request(self._stream, line, self._handlers, "the monitor process")
 
-    def _heartbeat(self, event: dict[str, Any]) -> None:
+    def _on_heartbeat_event(self, event: dict[str, Any]) -> None:
+        """Forward a heartbeat event to the agent. Any except ``sending`` also counts as a change."""
         if event["event"] != "sending":
             self._observer.mark_changed()
-        self._link.send(event)
+        self._stream.send(event)
 
     def _do_nodes(self, request: Request) -> None:
+        """Register or replace the watched nodes, the nodes of other hosts, and their declared ports."""
         self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
-        self._loads.follow([str(node["name"]) for node in described if node["ns"] is None])
+        self._workloads.follow([str(node["name"]) for node in described if node["ns"] is None])
         if "far" in request.fields:
             self._nodes.put_remote(request.fields["far"])
         self._nodes.ports = request.fields.get("ports") or {}
         request.ok({})
 
     def _do_watch(self, request: Request) -> None:
-        pairs = [(str(a), str(b)) for a, b in request.fields["pairs"]]
+        """Start heartbeats between the requested pairs of nodes."""
+        pairs = [(str(sender), str(receiver)) for sender, receiver in request.fields["pairs"]]
         tolerances = ProbeTolerances(request.fields.get("patience"))
         hz, mark = request.number("hz", 20, 1, 100), request.fields.get("mark")
         ports = [
-            (str(a), str(b), read_port_references([port])[0])
-            for a, b, port in request.fields.get("ports") or ()
+            (str(sender), str(receiver), read_port_references([port])[0])
+            for sender, receiver, port in request.fields.get("ports") or ()
         ]
         routes = read_routes(request.fields.get("routes"))
-        request.ok({"pairs": self._beats.watch(pairs, hz, tolerances, mark, ports, routes)})
-        self._sweeper.patience = tolerances
+        request.ok({"pairs": self._heartbeats.watch(pairs, hz, tolerances, mark, ports, routes)})
+        self._scanner.patience = tolerances
         self._observer.is_quiet = False
 
     def _do_processes(self, request: Request) -> None:
+        """Reply with the process state of each requested node."""
         at = monotonic()
         summaries = summarize_processes(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
-        request.ok({"at": at, "nodes": {n: summary.state for n, summary in summaries.items()}})
+        request.ok({"at": at, "nodes": {name: summary.state for name, summary in summaries.items()}})
 
     def _do_survey(self, request: Request) -> None:
+        """Run one step of the route survey, and end the survey after its last step."""
         arrived = self._survey.step(request.fields["pairs"])
         if request.fields.get("last"):
             self._survey.close()
         request.ok({"arrived": arrived})
 
     def _do_sweep(self, request: Request) -> None:
-        self._sweeper.routes = read_routes(request.fields.get("routes"))
-        self._sweeper.scan(
+        """Run a reachability scan and reply with its result."""
+        self._scanner.routes = read_routes(request.fields.get("routes"))
+        self._scanner.scan(
             request.fields.get("nodes"),
-            lambda swept: request.ok(swept.describe()),
+            lambda result: request.ok(result.describe()),
             request.failed,
             wait_s=request.seconds("wait", WAIT_S, most=10),
             mark=request.fields.get("mark"),
@@ -167,56 +173,70 @@ class Monitor:
         )
 
     def _do_sockets(self, request: Request) -> None:
+        """Reply with the peer graph that the nodes' socket tables show."""
         since = None if request.fields.get("since") is None else request.number("since", 0, 0, 1e12)
         self._with_socket_table(request, request.fields.get("nodes"), lambda table: table.graph(since))
 
     def _do_streams(self, request: Request) -> None:
-        of = request.fields["of"]
-        pairs = crossing(of["blocks"], [one[:2] for one in of["cut"]])
-        ports = ports_between(of["blocks"], of["cut"])
-        names = list({n for pair in pairs for n in pair if n not in self._nodes.far})
+        """Reply with the connections and UDP flows that cross a partition, or that could bypass it."""
+        partition = request.fields["of"]
+        pairs = crossing(partition["blocks"], [cut_entry[:2] for cut_entry in partition["cut"]])
+        ports = ports_between(partition["blocks"], partition["cut"])
+        names = list({name for pair in pairs for name in pair if name not in self._nodes.far})
 
         def scan() -> Task[dict[str, Any]]:
             table = yield from self._sockets.table(names)
-            beyond = yield from self._sockets.unfiltered_pairs(pairs)
-            seen = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
+            unfiltered = yield from self._sockets.unfiltered_pairs(pairs)
+            traffic = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
             yield from self._udp.read()
-            seen["datagrams"] = self._udp.datagrams(pairs)
+            traffic["datagrams"] = self._udp.datagrams(pairs)
             if ports:
-                seen = {kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in seen.items()}
-            blocked = {n for (_, b), cut in ports.items() for n in numbers(self._nodes.ports_of(b), cut)}
-            seen["unidentified"] = unidentified_connections(table, blocked if ports else None)
+                traffic = {
+                    kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in traffic.items()
+                }
+            blocked_ports = {
+                port
+                for (_, receiver), cut in ports.items()
+                for port in numbers(self._nodes.ports_of(receiver), cut)
+            }
+            traffic["unidentified"] = unidentified_connections(table, blocked_ports if ports else None)
             closed = yield from self._sockets.closed_connections(names)
-            seen["closed"] = [row for row in closed if not ports or row[2] in blocked]
-            seen |= yield from self._udp.unidentified.report(pairs, blocked if ports else None)
-            return {"at": table.at, "took_s": [monotonic() - table.at], **seen, **beyond}
+            traffic["closed"] = [row for row in closed if not ports or row[2] in blocked_ports]
+            traffic |= yield from self._udp.unidentified.report(pairs, blocked_ports if ports else None)
+            return {"at": table.at, "took_s": [monotonic() - table.at], **traffic, **unfiltered}
 
         self._loop.task(scan(), request.ok, request.failed)
 
     def _do_traffic(self, request: Request) -> None:
-        key, of = str(request.fields["key"]), request.fields.get("of")
-        if of is None:
+        """Report which nodes send traffic on the given links. A request without links stops counting."""
+        key, links = str(request.fields["key"]), request.fields.get("of")
+        if links is None:
             self._traffic.release(key)
             request.ok({})
         else:
-            check = self._traffic.check(key, of, each=bool(request.fields.get("each")))
+            check = self._traffic.check(key, links, each=bool(request.fields.get("each")))
             self._loop.task(check, request.ok, request.failed)
 
     def _with_socket_table(
-        self, request: Request, names: list[str] | None, result: Callable[[Table], dict[str, Any]]
+        self, request: Request, names: list[str] | None, build_reply: Callable[[Table], dict[str, Any]]
     ) -> None:
-        self._loop.task(self._sockets.table(names), lambda table: request.ok(result(table)), request.failed)
+        """Read the nodes' socket tables in a task, and reply with what ``build_reply`` makes of them."""
+        self._loop.task(
+            self._sockets.table(names), lambda table: request.ok(build_reply(table)), request.failed
+        )
 
     def _do_fetch(self, request: Request) -> None:
-        gets = {entry.key: entry for entry in map(Entry, request.fields["gets"])}
+        """Run queries against nodes once, and reply with their filtered results."""
+        queries = {entry.key: entry for entry in map(Entry, request.fields["gets"])}
 
         def done(outcomes: dict[str, QueryResult]) -> None:
-            kept = {k: replace(o, body=gets[k].filter_lines(o.body)) for k, o in outcomes.items()}
-            request.ok({key: outcome.describe() for key, outcome in kept.items()})
+            filtered = {k: replace(o, body=queries[k].filter_lines(o.body)) for k, o in outcomes.items()}
+            request.ok({key: outcome.describe() for key, outcome in filtered.items()})
 
-        self._router.fetch(gets, request.seconds("timeout", FETCH_TIMEOUT_S), done)
+        self._router.fetch(queries, request.seconds("timeout", FETCH_TIMEOUT_S), done)
 
     def _do_observe(self, request: Request) -> None:
+        """Start or reconfigure periodic sampling. A request without ``every`` stops it."""
         fields = request.fields
         self._udp.configure(fields.get("udp"))
         if fields.get("every") is None:
@@ -227,7 +247,9 @@ class Monitor:
             self._observer.observe(
                 SamplingConfig(
                     every=request.seconds("every", 1.0),
-                    questions=list({e.key: e for e in map(Entry, fields.get("fetch") or ())}.values()),
+                    questions=list(
+                        {entry.key: entry for entry in map(Entry, fields.get("fetch") or ())}.values()
+                    ),
                     sockets=bool(fields.get("sockets")),
                     sweep=bool(fields.get("sweep")),
                     processes=bool(fields.get("processes")),
@@ -245,6 +267,7 @@ class Monitor:
         request.ok({})
 
     def _do_called(self, request: Request) -> None:
+        """Complete a query that the runner has executed for the monitor process."""
         self._calls.complete(request.fields)
         request.ok({})
 
@@ -253,12 +276,14 @@ class Monitor:
         request.ok({})
 
     def _do_silence(self, request: Request) -> None:
-        self._beats.expect_silence(request.fields["cut"])
-        self._beats.set_slow(bool(request.fields.get("slow")))
-        self._observer.is_quiet = self._beats.is_slow
+        """Set the links on which heartbeats are expected to be lost, and whether to slow heartbeats down."""
+        self._heartbeats.expect_silence(request.fields["cut"])
+        self._heartbeats.set_slow(bool(request.fields.get("slow")))
+        self._observer.is_quiet = self._heartbeats.is_slow
         request.ok({})
 
     def _do_logs(self, request: Request) -> None:
+        """Read the followed logs up to now, and reply with excerpts if they are requested."""
         limit_s = float(request.fields.get("limit_s", "inf"))
         requested_at = monotonic()
 
@@ -274,43 +299,47 @@ class Monitor:
         request.ok({"text": crash_line(str(request.fields["file"]), int(request.fields.get("from", 0)))})
 
     def _do_logged(self, request: Request) -> None:
+        """Search each node's log for a text, starting at the given offsets."""
         files, text = request.fields["files"], str(request.fields["text"])
-        start = request.fields.get("from") or {}
+        offsets = request.fields.get("from") or {}
 
         def scan() -> Task[dict[str, Any]]:
             results = {}
             for node, path in files.items():
-                results[node] = yield from search_log(str(path), text, int(start.get(node) or 0))
+                results[node] = yield from search_log(str(path), text, int(offsets.get(node) or 0))
             return {"nodes": results}
 
         self._loop.task(scan(), request.ok, request.failed)
 
     def _do_probe(self, request: Request) -> None:
+        """Try a TCP connection from a node's namespace to another node or an address."""
         fields = request.fields
         if fields.get("kind", "tcp") != "tcp":
             raise Refused(f"probe: unknown kind {fields['kind']!r}; expected 'tcp'")
-        to = str(fields["to"])
-        if any(n.name == to for n in self._nodes):
-            to = self._nodes.get(to).address
-        if not is_address(to):  # a DNS lookup would block the loop and use the wrong namespace
-            raise Refused(f"probe: {to!r} is neither a node nor an address")
+        target = str(fields["to"])
+        if any(watched.name == target for watched in self._nodes):
+            target = self._nodes.get(target).address
+        if not is_address(target):  # a DNS lookup would block the loop and use the wrong namespace
+            raise Refused(f"probe: {target!r} is neither a node nor an address")
         timeout = request.seconds("timeout", FETCH_TIMEOUT_S)
         node = self._nodes.get(str(fields["node"]))
         port = int(request.number("port", 0, 1, 65535))
-        probe(self._loop, self._nodes, node, (to, port), timeout, request.ok)
+        probe(self._loop, self._nodes, node, (target, port), timeout, request.ok)
 
     def _do_measure(self, request: Request) -> None:
         self._measurer.measure(Measured.read(request.fields), request.ok, request.failed)
 
     def _do_resolve(self, request: Request) -> None:
+        """Resolve host names from inside a node's namespace."""
         fields = request.fields
         node = self._nodes.get(str(fields["node"]))
-        hosts = [str(h) for h in fields["hosts"]]
+        hosts = [str(host) for host in fields["hosts"]]
         server = None if fields.get("server") is None else str(fields["server"])
         timeout = request.seconds("timeout", RESOLVE_TIMEOUT_S, most=60)
         resolve(self._loop, self._nodes, node, hosts, server, timeout, request.ok)
 
     def _do_tail(self, request: Request) -> None:
+        """Follow log files for patterns, and reply with the files that are absent."""
         fields = request.fields
         existing, keep = str(fields.get("from", "")), int(fields.get("keep", 0))
         request.ok(

@@ -52,7 +52,7 @@ class ReceiverTable(LeasedTable):
         self.held = {}
 
     def fill(self, made: bytes, sets: Sets) -> None:
-        """Commit ``made``, the prepared transaction that sets the contents to ``sets``. The table must exist."""
+        """Commit ``made``, the prepared transaction that installs ``sets``. The table must exist."""
         self.replace(made)
         self.held = sets
 

@@ -223,7 +223,7 @@ class SwitchPartitions:
         return self._damage
 
     def _describe_damage(self) -> str | None:
-        """Compare the kernel's table with the installed one; describe the first difference, or return None."""
+        """Describe the first difference between the kernel's table and the installed one, if any."""
         if not self._nft.has_table(TABLE):
             return f"the nftables table {TABLE} is gone from the switch"
         if self._nft.rules(TABLE) != self._rules:
@@ -299,8 +299,10 @@ def _mark_expressions(block_map: tuple[str, int]) -> list[bytes]:
     """Build nftables expressions that mark a packet with the ID of its sender's partition group."""
     register = nft.REG32_00
     return [
-        nft.load_network(_SOURCE_OFFSET, 4, register), nft.lookup(*block_map, register, into=register), nft.set_mark(register)
-    ]  # fmt: skip
+        nft.load_network(_SOURCE_OFFSET, 4, register),
+        nft.lookup(*block_map, register, into=register),
+        nft.set_mark(register),
+    ]
 
 
 def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[bytes]:

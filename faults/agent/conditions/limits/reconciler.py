@@ -1,7 +1,7 @@
 """Reconciliation of resource limits with the desired state: which nodes are limited, and when.
 
-``node_limits`` (cgroups) and ``disk_full`` (full disks) apply the limits to one node. Limits do not expire. If
-the agent is killed, its undo records and cgroup names identify what must be cleaned up.
+``node_limits`` (cgroups) and ``disk_full`` (full disks) apply the limits to one node. Limits do not expire.
+If the agent is killed, its undo records and cgroup names identify what must be cleaned up.
 """
 
 from __future__ import annotations

@@ -33,22 +33,26 @@ class UnmatchedEndpoint(NamedTuple):
 def relayed_pairs(
     strays: Iterable[UnmatchedEndpoint], listening: Mapping[int, Iterable[int]]
 ) -> Iterator[tuple[UnmatchedEndpoint, UnmatchedEndpoint]]:
-    """Yield the (client, server) endpoints whose byte counts show that a proxy connects them."""
-    ports = {node: {p.to_bytes(2, "big") for p in numbers} for node, numbers in listening.items()}
+    """Yield the (client, server) endpoints whose byte counts show that a proxy connects them.
+
+    ``strays`` are the endpoints with an unknown peer, and ``listening`` has the listening ports by node
+    index.
+    """
+    ports = {node: {port.to_bytes(2, "big") for port in numbers} for node, numbers in listening.items()}
     servers: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
     clients = []
-    for end in strays:
-        if end.acked + end.received >= LEAST:
-            if end.port in ports.get(end.node, ()):
-                servers.setdefault((end.acked, end.received), []).append(end)
+    for endpoint in strays:
+        if endpoint.acked + endpoint.received >= LEAST:
+            if endpoint.port in ports.get(endpoint.node, ()):
+                servers.setdefault((endpoint.acked, endpoint.received), []).append(endpoint)
             else:
-                clients.append(end)
-    for end in clients if servers else ():
+                clients.append(endpoint)
+    for endpoint in clients if servers else ():
         matches = [
             server
-            for sent in (end.acked - SYN_BYTES, end.acked)
-            for received in (end.received, end.received + SYN_BYTES)
+            for sent in (endpoint.acked - SYN_BYTES, endpoint.acked)
+            for received in (endpoint.received, endpoint.received + SYN_BYTES)
             for server in servers.get((received, sent), ())
         ]
-        if len(matches) == 1 and matches[0].node != end.node:
-            yield end, matches[0]
+        if len(matches) == 1 and matches[0].node != endpoint.node:
+            yield endpoint, matches[0]

@@ -35,7 +35,7 @@ class NodeTraffic:
         self._nodes, self._sockets = nodes, sockets
         self._counters: dict[str, dict[str, UdpCounters]] = {}
         """By request key and node."""
-        self._created = 0
+        self._tables_created = 0
         nodes.on_change(self._release_nodes)
 
     def check(self, key: str, of: Mapping[str, Any], *, each: bool) -> Task[dict[str, Any]]:
@@ -43,32 +43,37 @@ class NodeTraffic:
 
         Without ``each``, one sender is enough.
         """
-        pairs = crossing(of["blocks"], [one[:2] for one in of["cut"]])
+        pairs = crossing(of["blocks"], [cut[:2] for cut in of["cut"]])
         ports = ports_between(of["blocks"], of["cut"])
         counters = self._counters.setdefault(key, {})
-        table = yield from self._sockets.table({n for pair in pairs for n in pair} - self._nodes.far.keys())
+        table = yield from self._sockets.table(
+            {node_name for pair in pairs for node_name in pair} - self._nodes.far.keys()
+        )
         streams = [*table.streams(pairs), *table.relayed(pairs)]
         streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
-        senders = {a if (a, b) in pairs else b for a, b, _, _ in streams}
+        senders = {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
         errors = []
-        until = monotonic() + SLICE_S
-        for name in sorted({a for a, _ in pairs} - senders - self._nodes.far.keys()):
+        slice_end = monotonic() + SLICE_S
+        for name in sorted({sender for sender, _ in pairs} - senders - self._nodes.far.keys()):
             if (senders and not each) or self._counters.get(key) is not counters:
                 break
             try:
-                senders.update(a for a, _ in self._flows(counters, self._nodes.get(name), pairs, ports))
+                senders.update(
+                    sender
+                    for sender, _ in self._pairs_with_packets(counters, self._nodes.get(name), pairs, ports)
+                )
             except (OSError, Refused) as error:
                 errors.append(f"packets cannot be counted at {name} ({error}); this needs Linux 5.12")
-            if monotonic() >= until:
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
+                slice_end = monotonic() + SLICE_S
         return {"senders": sorted(senders), "errors": errors[:1]}
 
     def release(self, key: str) -> None:
         """Remove a key's counters in the background, because each removal waits for an RCU grace period."""
         counters = list(self._counters.pop(key, {}).values())
         if counters:
-            threading.Thread(target=_close, args=(counters,), daemon=True).start()
+            threading.Thread(target=_close_counters, args=(counters,), daemon=True).start()
 
     def close(self) -> None:
         """Remove all counters."""
@@ -76,10 +81,11 @@ class NodeTraffic:
             self.release(key)
 
     def _release_nodes(self, names: frozenset[str]) -> None:
+        """Remove the counters of nodes that have changed."""
         for counters in self._counters.values():
-            _close([counters.pop(name) for name in names & counters.keys()])
+            _close_counters([counters.pop(name) for name in names & counters.keys()])
 
-    def _flows(
+    def _pairs_with_packets(
         self,
         counters: dict[str, UdpCounters],
         node: WatchedNode,
@@ -90,59 +96,65 @@ class NodeTraffic:
         if node.lacks_namespace:
             return
         if node.name not in counters:
-            self._created += 1
+            self._tables_created += 1
             with self._nodes.inside(node):
                 counters[node.name] = UdpCounters(
-                    f"_sent{self._created}", nft.HOOK_POSTROUTING, _selectors(attempts=bool(ports))
+                    f"_sent{self._tables_created}", nft.HOOK_POSTROUTING, _selectors(attempts=bool(ports))
                 )
         versions = {6 if ":" in address else 4 for address in (node.address, *node.others)}
         flows = [decode(flow) for version in versions for flow, _ in counters[node.name].read(version)]
         peers = [
-            n for n in (*self._nodes, *self._nodes.far.values()) if flows and (node.name, n.name) in pairs
+            other
+            for other in (*self._nodes, *self._nodes.far.values())
+            if flows and (node.name, other.name) in pairs
         ]
-        own = _addresses(node)
+        own_addresses = _packed_addresses(node)
         for peer in peers:
-            blocked, addresses = ports.get((node.name, peer.name)), _addresses(peer)
-            here, there = (numbers(self._nodes.ports_of(n.name), blocked or ()) for n in (node, peer))
+            blocked, peer_addresses = ports.get((node.name, peer.name)), _packed_addresses(peer)
+            blocked_local_ports, blocked_peer_ports = (
+                numbers(self._nodes.ports_of(other.name), blocked or ()) for other in (node, peer)
+            )
             if any(
-                (blocked is None or source_port in here or port in there)
+                (blocked is None or source_port in blocked_local_ports or port in blocked_peer_ports)
                 and not (
                     self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(peer, port)
                 )
                 for source, target, source_port, port in flows
-                if source in own and target in addresses
+                if source in own_addresses and target in peer_addresses
             ):
                 yield node.name, peer.name
 
 
-def _close(counters: list[UdpCounters]) -> None:
-    for one in counters:
-        one.close()
+def _close_counters(counters: list[UdpCounters]) -> None:
+    for counter in counters:
+        counter.close()
 
 
-def _addresses(node: WatchedNode) -> set[bytes]:
+def _packed_addresses(node: WatchedNode) -> set[bytes]:
     return {
-        socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
-        for text in (node.address, *node.others)
+        socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+        for address in (node.address, *node.others)
     }
 
 
 def _selectors(*, attempts: bool) -> list[list[bytes]]:
     """Match UDP datagrams and TCP data except port probes and, with ``attempts``, TCP handshakes."""
-    first = nft.REG32_00
+    register = nft.REG32_00
 
     def protocol(number: int) -> list[bytes]:
-        return [nft.load_meta(nft.META_L4PROTO, first), nft.same(first, bytes([number]))]
+        return [nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([number]))]
 
     def tcp_flag(flag: bytes) -> list[bytes]:
-        is_set = [nft.load_transport(13, 1, first), nft.masked(first, flag), nft.same(first, flag)]
+        # Byte 13 of the TCP header holds the flags, and byte 12 the header length.
+        is_set = [nft.load_transport(13, 1, register), nft.masked(register, flag), nft.same(register, flag)]
         return [*protocol(socket.IPPROTO_TCP), *is_set]
 
     udp = protocol(socket.IPPROTO_UDP)
-    handshake = [*tcp_flag(_SYN), nft.load_transport(12, 1, first), nft.differs(first, _NO_TCP_OPTIONS)]
+    handshake = [*tcp_flag(_SYN), nft.load_transport(12, 1, register), nft.differs(register, _NO_TCP_OPTIONS)]
     return [
-        [*udp, nft.load_transport(8, len(PROBE_PREFIX), first), nft.differs(first, PROBE_PREFIX)],
-        [*udp, nft.load_transport(4, 2, first), nft.between(first, b"\0\0", b"\0\x0b")],  # too short for it
+        [*udp, nft.load_transport(8, len(PROBE_PREFIX), register), nft.differs(register, PROBE_PREFIX)],
+        # A datagram whose length field shows that it is too short to hold the probe prefix.
+        [*udp, nft.load_transport(4, 2, register), nft.between(register, b"\0\0", b"\0\x0b")],
         tcp_flag(_PUSH),
         *([handshake] if attempts else ()),
     ]

@@ -27,7 +27,7 @@ class Owners:
     """A cache of the socket owners in one namespace."""
 
     def __init__(self) -> None:
-        self._owner: dict[int, int] = {}  # inode → index of the node
+        self._node_by_inode: dict[int, int] = {}  # inode → index of the node
         self._unowned: set[int] = set()
         self._pids: list[tuple[int, ...]] = []
         self._scanned_at = 0.0
@@ -39,32 +39,41 @@ class Owners:
         now = monotonic()
         if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
             self._unowned.clear()
-        if inodes - self._owner.keys() - self._unowned:
-            self._owner = _unique_owners({node.index: open_socket_inodes(node.pids) for node in nodes})
-            self._unowned = inodes - self._owner.keys()
+        if inodes - self._node_by_inode.keys() - self._unowned:
+            self._node_by_inode = _unique_owners(
+                {node.index: open_socket_inodes(node.pids) for node in nodes}
+            )
+            self._unowned = inodes - self._node_by_inode.keys()
             self._pids, self._scanned_at = pids, now
-        return self._owner
+        return self._node_by_inode
 
 
 def _unique_owners(inodes_by_owner: Mapping[int, set[int]]) -> dict[int, int]:
     """Map inodes to nodes, omitting sockets that several nodes inherited from a common parent."""
     owners: dict[int, int] = {}
-    several: set[int] = set()
+    shared_inodes: set[int] = set()
     for node, inodes in inodes_by_owner.items():
-        several |= inodes & owners.keys()
+        shared_inodes |= inodes & owners.keys()
         owners |= dict.fromkeys(inodes, node)
-    return {inode: node for inode, node in owners.items() if inode not in several}
+    return {inode: node for inode, node in owners.items() if inode not in shared_inodes}
 
 
 def processes_of(nodes: Iterable[WatchedNode]) -> list[tuple[str, int]]:
     """Return (node name, PID) for every process of these nodes."""
     nodes = list(nodes)
-    processes = [(n.name, pid) for n in nodes for pid in (pids_in(n.group) if n.group else n.pids)]
-    sole_nodes = {n.identity[1]: n.name for n in nodes if not n.group and not n.pids}
-    for name in os.listdir("/proc") if sole_nodes else ():
+    processes = [
+        (watched.name, pid)
+        for watched in nodes
+        for pid in (pids_in(watched.group) if watched.group else watched.pids)
+    ]
+    # A node without a cgroup or a pid list owns every process in its network namespace.
+    node_by_namespace = {
+        watched.identity[1]: watched.name for watched in nodes if not watched.group and not watched.pids
+    }
+    for name in os.listdir("/proc") if node_by_namespace else ():
         if name.isdecimal():
             with contextlib.suppress(OSError):
-                if (node := sole_nodes.get(os.stat(f"/proc/{name}/ns/net").st_ino)) is not None:
+                if (node := node_by_namespace.get(os.stat(f"/proc/{name}/ns/net").st_ino)) is not None:
                     processes.append((node, int(name)))
     return processes
 
@@ -91,12 +100,15 @@ def open_socket_inodes(pids: Iterable[int]) -> set[int]:
 def ambiguous_endpoints(
     rows: Iterable[Row], owner: Mapping[int, int], index: Mapping[bytes, int]
 ) -> AmbiguousEndpoints:
-    """Return the endpoints whose address does not identify their node."""
+    """Return the endpoints whose address does not identify their node.
+
+    ``owner`` maps socket inodes to node indices, and ``index`` maps raw addresses to address IDs.
+    """
     endpoints = {}
     for row in rows:
         node = owner.get(row.inode)
-        if node is not None and (number := _number(row.source, node, index)) != index.get(row.source):
-            endpoints[unmap_address(row.source), row.port] = number
+        if node is not None and (address_id := _address_id(row.source, node, index)) != index.get(row.source):
+            endpoints[unmap_address(row.source), row.port] = address_id
     return endpoints
 
 
@@ -113,9 +125,14 @@ def endpoints_of(
     peers go to ``strays``.
     """
     rows = list(rows)
-    here = {
-        (unmap_address(r.source), r.port, unmap_address(r.target), r.peer_port): owner.get(r.inode)
-        for r in rows
+    local_owners = {
+        (
+            unmap_address(local_row.source),
+            local_row.port,
+            unmap_address(local_row.target),
+            local_row.peer_port,
+        ): owner.get(local_row.inode)
+        for local_row in rows
     }
     endpoints: dict[End, tuple[int, int]] = {}
     for row in rows:
@@ -123,23 +140,23 @@ def endpoints_of(
         if node is None:
             continue
         source, target = unmap_address(row.source), unmap_address(row.target)
-        back = (target, row.peer_port, source, row.port)
-        peer: int | None
-        if back in here:  # both ends are in this namespace
-            other = here[back]
-            peer = None if other is None else _number(row.target, other, index)
+        reverse = (target, row.peer_port, source, row.port)
+        peer_id: int | None
+        if reverse in local_owners:  # both ends are in this namespace
+            peer_node = local_owners[reverse]
+            peer_id = None if peer_node is None else _address_id(row.target, peer_node, index)
         else:
-            peer = foreign.get((target, row.peer_port), index.get(row.target))
-        if peer is None:
+            peer_id = foreign.get((target, row.peer_port), index.get(row.target))
+        if peer_id is None:
             strays.append(
                 UnmatchedEndpoint(node, row.port, row.peer_port, *row.seen, row.received, row.target)
             )
-        elif node_of(peer) != node:
-            endpoints[_number(row.source, node, index), row.port, peer, row.peer_port] = row.seen
+        elif node_of(peer_id) != node:
+            endpoints[_address_id(row.source, node, index), row.port, peer_id, row.peer_port] = row.seen
     return endpoints
 
 
-def _number(address: bytes, node: int, index: Mapping[bytes, int]) -> int:
+def _address_id(address: bytes, node: int, address_ids: Mapping[bytes, int]) -> int:
     """Return the ID of an address as used by this node."""
-    number = index.get(address)
-    return number if number is not None and node_of(number) == node else unlisted_address_id(node)
+    address_id = address_ids.get(address)
+    return address_id if address_id is not None and node_of(address_id) == node else unlisted_address_id(node)

@@ -69,44 +69,45 @@ class Table:
         are summed over connections and directions. For a connection to another host only the local endpoint
         is visible, and it is reported separately in ``far``.
         """
-        edges: dict[tuple[int, int], list[int]] = {}
-        half: set[tuple[int, int]] = set()
-        rewritten = self._nat_endpoints()
-        for (here, port, there, peer_port), (last, acked) in self.ends.items():
-            other = self.ends.get((there, peer_port, here, port))
-            if other is not None and here > there:
+        edges: dict[tuple[int, int], list[int]] = {}  # pair of node indices → [idle ms, bytes]
+        half_open: set[tuple[int, int]] = set()
+        nat_endpoints = self._nat_endpoints()
+        for (local_id, port, remote_id, peer_port), (idle_ms, acked) in self.ends.items():
+            peer_stats = self.ends.get((remote_id, peer_port, local_id, port))
+            if peer_stats is not None and local_id > remote_id:
                 continue  # counted at the other endpoint
-            a, b = here >> SHIFT, there >> SHIFT
-            if other is None and (stray := rewritten.get((b, peer_port))):
-                other = stray.last_ms, stray.acked
-                a, b = min(a, b), max(a, b)
-            if other is None:
-                if b in self.nodes:
-                    half.add((a, b) if a < b else (b, a))
+            node_a, node_b = local_id >> SHIFT, remote_id >> SHIFT
+            if peer_stats is None and (nat_endpoint := nat_endpoints.get((node_b, peer_port))):
+                peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
+                node_a, node_b = min(node_a, node_b), max(node_a, node_b)
+            if peer_stats is None:
+                if node_b in self.nodes:
+                    half_open.add((node_a, node_b) if node_a < node_b else (node_b, node_a))
             else:
-                edge = edges.get((a, b))
-                last = max(last, other[0])
+                edge = edges.get((node_a, node_b))
+                idle_ms = max(idle_ms, peer_stats[0])
                 if edge is None:
-                    edges[a, b] = [last, acked + other[1]]
+                    edges[node_a, node_b] = [idle_ms, acked + peer_stats[1]]
                 else:
-                    edge[0] = min(edge[0], last)
-                    edge[1] += acked + other[1]
-        oldest = None if since is None else (self.at - since) * 1000
-        peers = set(self.far.values())
+                    edge[0] = min(edge[0], idle_ms)
+                    edge[1] += acked + peer_stats[1]
+        max_idle_ms = None if since is None else (self.at - since) * 1000
+        remote_names = set(self.far.values())
         remote_streams = [
-            [*key, *seen]
-            for *key, seen in (self._streams() if peers else ())
-            if key[1] in peers and (oldest is None or seen[0] <= oldest)
+            [*stream, *stats]
+            for *stream, stats in (self._streams() if remote_names else ())
+            if stream[1] in remote_names
+            and (max_idle_ms is None or stats[0] <= max_idle_ms)  # the peer, and the idle time
         ]
-        name = {i: n.name for i, n in self.nodes.items()}
+        names = {node_index: node.name for node_index, node in self.nodes.items()}
         return {
             "at": self.at,
             "edges": [
-                [name[a], name[b], *edge]
-                for (a, b), edge in sorted(edges.items())
-                if oldest is None or edge[0] <= oldest
+                [names[node_a], names[node_b], *edge]
+                for (node_a, node_b), edge in sorted(edges.items())
+                if max_idle_ms is None or edge[0] <= max_idle_ms
             ],
-            "half": [[name[a], name[b]] for a, b in sorted(half - edges.keys())],
+            "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
             **({"far": sorted(remote_streams)} if self.far else {}),
             "listening": self.listening,
         }
@@ -118,7 +119,7 @@ class Table:
         """
         if self.strays or self.far:
             return None
-        return {end: last < FRESH_MS for end, (last, _) in self.ends.items()}
+        return {end: idle_ms < FRESH_MS for end, (idle_ms, _) in self.ends.items()}
 
     def streams(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
         """Return ``[a, b, key, bytes]`` for each endpoint of the pairs in ``crossing`` (either order).
@@ -134,42 +135,47 @@ class Table:
 
     def _nat_endpoints(self) -> dict[tuple[int, bytes], UnmatchedEndpoint]:
         """Index the endpoints that may be behind NAT by node and local port, which their peer sees."""
-        return {(s.node, s.port): s for s in self.strays}
+        return {(endpoint.node, endpoint.port): endpoint for endpoint in self.strays}
 
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
         """Return rows like ``streams``, for connections through a proxy between the two nodes."""
-        listening = {i: self.listening.get(n.name, ()) for i, n in self.nodes.items()}
+        listening = {node_index: self.listening.get(node.name, ()) for node_index, node in self.nodes.items()}
         relayed = []
-        for end, other in relayed_pairs(self.strays, listening):
-            a, b = self.nodes[end.node].name, self.nodes[other.node].name
+        for client, server in relayed_pairs(self.strays, listening):
+            a, b = self.nodes[client.node].name, self.nodes[server.node].name
             if (a, b) in crossing or (b, a) in crossing:
-                ports = (int.from_bytes(p, "big") for p in (end.port, other.port))
-                relayed.append([a, b, ">".join(map(str, ports)) + " passed on", end.acked + end.received])
+                ports = (int.from_bytes(port, "big") for port in (client.port, server.port))
+                relayed.append(
+                    [a, b, ">".join(map(str, ports)) + " passed on", client.acked + client.received]
+                )
         return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
         """Yield each endpoint's node, peer, port key and value in ``ends``."""
-        rewritten = self._nat_endpoints()
-        for (here, port, there, peer_port), seen in self.ends.items():
-            b = node_of(there)
-            peer = self.nodes[b].name if b in self.nodes else self.far.get(b)
+        nat_endpoints = self._nat_endpoints()
+        for (local_id, port, remote_id, peer_port), stats in self.ends.items():
+            peer_index = node_of(remote_id)
+            peer = self.nodes[peer_index].name if peer_index in self.nodes else self.far.get(peer_index)
             if peer is not None:
-                name, key = self.nodes[node_of(here)].name, f"{_port(here, port)}>{_port(there, peer_port)}"
-                yield name, peer, key, seen
-                stray = rewritten.get((b, peer_port))
-                if stray is not None and (there, peer_port, here, port) not in self.ends:
+                name, key = (
+                    self.nodes[node_of(local_id)].name,
+                    f"{_format_port(local_id, port)}>{_format_port(remote_id, peer_port)}",
+                )
+                yield name, peer, key, stats
+                nat_endpoint = nat_endpoints.get((peer_index, peer_port))
+                if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
                     yield (
                         peer,
                         name,
-                        f"{_port(there, peer_port)}>{_port(here, port)}",
-                        (stray.last_ms, stray.acked),
+                        f"{_format_port(remote_id, peer_port)}>{_format_port(local_id, port)}",
+                        (nat_endpoint.last_ms, nat_endpoint.acked),
                     )
 
 
-def _port(address: int, port: bytes) -> str:
+def _format_port(address_id: int, port: bytes) -> str:
     """Format a port, with the address's position as a suffix if it is a secondary address."""
-    further = address_position(address)
-    return f"{int.from_bytes(port, 'big')}" + (f".{further}" if further else "")
+    position = address_position(address_id)
+    return f"{int.from_bytes(port, 'big')}" + (f".{position}" if position else "")
 
 
 def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
@@ -178,9 +184,9 @@ def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
     These are the edges and whether they are alive, half-open connections, and listening ports.
     """
     return (
-        [(a, b, last < FRESH_MS) for a, b, last, _ in graph["edges"]],
+        [(a, b, idle_ms < FRESH_MS) for a, b, idle_ms, _ in graph["edges"]],
         graph["half"],
-        [(a, b, key, last < FRESH_MS) for a, b, key, last, _ in graph.get("far", ())],
+        [(a, b, key, idle_ms < FRESH_MS) for a, b, key, idle_ms, _ in graph.get("far", ())],
         graph["listening"],
     )
 
@@ -188,7 +194,13 @@ def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
 def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tuple[str, str]]:
     """Expand cut blocks into ordered node pairs. Raises Refused for an invalid block index."""
     try:
-        return {(a, b) for i, j in cut for a in blocks[i] for b in blocks[j] if a != b}
+        return {
+            (sender, receiver)
+            for from_block, to_block in cut
+            for sender in blocks[from_block]
+            for receiver in blocks[to_block]
+            if sender != receiver
+        }
     except (IndexError, TypeError, ValueError):
         raise Refused("'cut' must contain pairs of indexes into 'blocks'") from None
 
@@ -196,9 +208,9 @@ def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tup
 def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict[tuple[str, str], set[Port]]:
     """Return the blocked ports of each pair that has a port-specific cut. Raises ValueError."""
     ports_by_pair: dict[tuple[str, str], set[Port]] = {}
-    for i, j, *ports in cut:
-        for a, b in crossing(blocks, [(i, j)]) if ports else ():
-            ports_by_pair.setdefault((a, b), set()).update(read_port_references(ports[0]))
+    for from_block, to_block, *ports in cut:
+        for sender, receiver in crossing(blocks, [(from_block, to_block)]) if ports else ():
+            ports_by_pair.setdefault((sender, receiver), set()).update(read_port_references(ports[0]))
     return ports_by_pair
 
 
@@ -210,6 +222,7 @@ def at_ports(
     for stream in streams:
         a, b, key, _ = stream
         blocked = cut.get((a, b), set()) | cut.get((b, a), set())
+        # A key is "PORT>PORT". A port may have a suffix after a dot or a space.
         port_a, port_b = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
         if port_a in numbers_of(declared.get(a, {}), blocked) or port_b in numbers_of(
             declared.get(b, {}), blocked
@@ -219,7 +232,7 @@ def at_ports(
 
 
 @dataclass
-class _Shared:
+class _SharedNamespace:
     """The nodes and the listening ports of a shared network namespace."""
 
     nodes: list[WatchedNode] = field(default_factory=list)
@@ -237,9 +250,10 @@ class Sockets:
         """Node → (time of the last read, listening ports)."""
         self._owners: dict[tuple[int, int], Owners] = {}
         """The socket owners of each shared namespace."""
-        nodes.on_change(self._replaced)
+        nodes.on_change(self._forget_nodes)
 
-    def _replaced(self, names: frozenset[str]) -> None:
+    def _forget_nodes(self, names: frozenset[str]) -> None:
+        """Close the netlink sockets of these nodes, and drop their cached listening ports."""
         for name in names & self._diag_sockets.keys():
             self._diag_sockets.pop(name).close()
         for name in names & self._listening.keys():
@@ -247,7 +261,7 @@ class Sockets:
 
     def close(self) -> None:
         """Close all netlink sockets."""
-        self._replaced(frozenset(self._diag_sockets))
+        self._forget_nodes(frozenset(self._diag_sockets))
 
     def table(self, names: Iterable[str] | None, *, listened_s: float = 0.0) -> Task[Table]:
         """Read the tables of these nodes (None: all) in time slices. Raises Refused.
@@ -264,49 +278,56 @@ class Sockets:
         slice_end = at + SLICE_S
         shared = self._group_by_namespace()
         ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
-        selected_ids = {n.index for n in selected}
+        selected_ids = {watched.index for watched in selected}
         ends |= {end: stats for end, stats in shared_ends.items() if node_of(end[0]) in selected_ids}
         for node in selected:
             ports: set[int] = set()
             if node.identity in shared:
                 ports = shared[node.identity].ports
             elif not node.lacks_namespace:
-                ports = self._dump(node, ids, ends, ambiguous, unmatched, at - listened_s)
+                ports = self._read_node(node, ids, ends, ambiguous, unmatched, at - listened_s)
             listening[node.name] = sorted(ports)
             if monotonic() >= slice_end:
                 yield None
                 slice_end = monotonic() + SLICE_S
-        self._exclude_own(ends)
-        remote = {n.index: n.name for n in self._nodes.far.values()}
-        unmatched = [s for s in unmatched if s.node in selected_ids]
-        return Table(at, {n.index: n for n in selected}, ends, listening, remote, unmatched)
+        self._exclude_probe_connections(ends)
+        remote = {watched.index: watched.name for watched in self._nodes.far.values()}
+        unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_ids]
+        return Table(at, {watched.index: watched for watched in selected}, ends, listening, remote, unmatched)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the pairs that could bypass a packet filter. Raises Refused.
 
         They are connected by a Unix socket (``unix``) or share a network namespace (``together``).
         """
-        chosen = [n for n in self._nodes if any(n.name in pair for pair in pairs) and not n.lacks_namespace]
-        peers: dict[int, int] = {}
-        until = monotonic() + SLICE_S
+        chosen = [
+            watched
+            for watched in self._nodes
+            if any(watched.name in pair for pair in pairs) and not watched.lacks_namespace
+        ]
+        peer_inodes: dict[int, int] = {}
+        slice_end = monotonic() + SLICE_S
         for node in chosen:
-            peers |= self._query(node, lambda sock: connected(sock, self._buffer))
-            if monotonic() >= until:
+            peer_inodes |= self._query(node, lambda sock: connected(sock, self._buffer))
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
-        holder: dict[int, str] = {}
-        for name, pid in processes_of(chosen) if peers else ():
-            holder |= dict.fromkeys(open_socket_inodes((pid,)), name)
-            if monotonic() >= until:
+                slice_end = monotonic() + SLICE_S
+        node_by_inode: dict[int, str] = {}
+        for name, pid in processes_of(chosen) if peer_inodes else ():
+            node_by_inode |= dict.fromkeys(open_socket_inodes((pid,)), name)
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
-        by_unix = {(holder.get(one), holder.get(other)) for one, other in peers.items()}
-        identities = {n.name: n.identity for n in chosen}
+                slice_end = monotonic() + SLICE_S
+        unix_pairs = {
+            (node_by_inode.get(inode), node_by_inode.get(peer_inode))
+            for inode, peer_inode in peer_inodes.items()
+        }
+        identities = {watched.name: watched.identity for watched in chosen}
         shared = {(a, b) for a, b in pairs if a in identities and identities[a] == identities.get(b)}
-        ordered = {tuple(sorted(pair)) for pair in pairs}
+        sorted_pairs = {tuple(sorted(pair)) for pair in pairs}
         return {
-            "unix": sorted([a, b] for a, b in ordered if (a, b) in by_unix or (b, a) in by_unix),
-            "together": sorted([a, b] for a, b in ordered if (a, b) in shared or (b, a) in shared),
+            "unix": sorted([a, b] for a, b in sorted_pairs if (a, b) in unix_pairs or (b, a) in unix_pairs),
+            "together": sorted([a, b] for a, b in sorted_pairs if (a, b) in shared or (b, a) in shared),
         }
 
     def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
@@ -314,56 +335,62 @@ class Sockets:
 
         Such sockets have no owner, so other ports could be those of other programs. Raises Refused.
         """
-        everybody = {n.index: n for n in (*self._nodes.far.values(), *self._nodes)}
-        index = address_ids(everybody.values())
+        nodes_by_index = {watched.index: watched for watched in (*self._nodes.far.values(), *self._nodes)}
+        ids_by_address = address_ids(nodes_by_index.values())
         declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
         closed: set[tuple[str, str | None, int]] = set()
         for node in self._nodes.select(names) if self._nodes.far and declared else ():
             for row in (
-                () if node.lacks_namespace else self._query(node, lambda s: closed_rows(s, self._buffer))
+                ()
+                if node.lacks_namespace
+                else self._query(node, lambda sock: closed_rows(sock, self._buffer))
             ):
                 if unmap_address(row.source) != unmap_address(row.target):  # not over loopback
-                    peer = everybody[node_of(index[row.target])].name if row.target in index else None
+                    peer = (
+                        nodes_by_index[node_of(ids_by_address[row.target])].name
+                        if row.target in ids_by_address
+                        else None
+                    )
                     ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
                     closed.update((node.name, peer, port) for port in ports & declared)
             yield None
         return [list(row) for row in closed]
 
-    def _group_by_namespace(self) -> dict[tuple[int, int], _Shared]:
+    def _group_by_namespace(self) -> dict[tuple[int, int], _SharedNamespace]:
         """Group the nodes that have an explicit PID list by namespace."""
-        by_namespace: dict[tuple[int, int], _Shared] = {}
+        by_namespace: dict[tuple[int, int], _SharedNamespace] = {}
         for node in self._nodes:
             if node.pids and not node.lacks_namespace:
-                by_namespace.setdefault(node.identity, _Shared()).nodes.append(node)
+                by_namespace.setdefault(node.identity, _SharedNamespace()).nodes.append(node)
         self._owners = {identity: self._owners.get(identity, Owners()) for identity in by_namespace}
         return by_namespace
 
     def _read_shared(
         self,
-        together: Mapping[tuple[int, int], _Shared],
-        index: Mapping[bytes, int],
-        strays: list[UnmatchedEndpoint],
+        namespaces: Mapping[tuple[int, int], _SharedNamespace],
+        ids_by_address: Mapping[bytes, int],
+        unmatched: list[UnmatchedEndpoint],
     ) -> tuple[AmbiguousEndpoints, dict[End, tuple[int, int]]]:
         """Read the shared namespaces. Return their ambiguous endpoints, and all their endpoints."""
-        foreign: AmbiguousEndpoints = {}
-        owned = []
-        for identity, shared in together.items():
+        ambiguous: AmbiguousEndpoints = {}
+        rows_and_owners = []
+        for identity, shared in namespaces.items():
             socket_rows = self._query(
                 shared.nodes[0],
-                lambda sock, s=shared: rows(sock, self._buffer, s.ports),  # type: ignore[misc]
+                lambda sock, namespace=shared: rows(sock, self._buffer, namespace.ports),  # type: ignore[misc]
             )
             owner = self._owners[identity].of(shared.nodes, {row.inode for row in socket_rows})
-            foreign |= ambiguous_endpoints(socket_rows, owner, index)
-            owned.append((socket_rows, owner))
+            ambiguous |= ambiguous_endpoints(socket_rows, owner, ids_by_address)
+            rows_and_owners.append((socket_rows, owner))
         ends: dict[End, tuple[int, int]] = {}
-        for socket_rows, owner in owned:
-            ends |= endpoints_of(socket_rows, owner, index, foreign, strays)
-        return foreign, ends
+        for socket_rows, owner in rows_and_owners:
+            ends |= endpoints_of(socket_rows, owner, ids_by_address, ambiguous, unmatched)
+        return ambiguous, ends
 
-    def _dump(
+    def _read_node(
         self,
         node: WatchedNode,
-        index: Mapping[bytes, int],
+        ids_by_address: Mapping[bytes, int],
         ends: dict[End, tuple[int, int]],
         ambiguous: AmbiguousEndpoints,
         unmatched: list[UnmatchedEndpoint],
@@ -380,7 +407,7 @@ class Sockets:
                 sock,
                 self._buffer,
                 node.index,
-                index,
+                ids_by_address,
                 ends,
                 ports,
                 ambiguous,
@@ -391,22 +418,25 @@ class Sockets:
         self._listening[node.name] = read_at, ports
         return ports
 
-    def _query(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
+    def _query(self, node: WatchedNode, run_query: Callable[[socket.socket], R]) -> R:
         """Run a sock_diag query in the node's namespace. Raises Refused."""
         current = self._nodes.get(node.name)  # the node may have been replaced
         if node.name not in self._diag_sockets:
             self._diag_sockets[node.name] = open_diag_socket(self._nodes, current)
         try:
-            return ask(self._diag_sockets[node.name])
+            return run_query(self._diag_sockets[node.name])
         except Refused:
             self._diag_sockets.pop(node.name).close()  # it may hold a partial response
             raise
 
-    def _exclude_own(self, ends: dict[End, tuple[int, int]]) -> None:
+    def _exclude_probe_connections(self, ends: dict[End, tuple[int, int]]) -> None:
+        """Remove the monitor process's own connections from ``ends``."""
         if self._nodes.own:
-            index = {n.name: n.index for n in self._nodes}
+            node_index_by_name = {node.name: node.index for node in self._nodes}
             own_ports = {
-                (index[name], port.to_bytes(2, "big")) for name, port in self._nodes.own if name in index
+                (node_index_by_name[name], port.to_bytes(2, "big"))
+                for name, port in self._nodes.own
+                if name in node_index_by_name
             }
             own_ends = [
                 (local, port, peer, peer_port)

@@ -22,20 +22,21 @@ _GETSOCK = 18  # TCPDIAG_GETSOCK: sockets of both families
 _REQUEST_DUMP = 0x301  # NLM_F_REQUEST | NLM_F_DUMP
 _DONE, _ERROR = 3, 2
 _INFO = 2  # INET_DIAG_INFO
-_HEAD = struct.Struct("=IH10x")  # nlmsghdr: length, type
+_MESSAGE_HEADER = struct.Struct("=IH10x")  # nlmsghdr: length, type
 _SOCKET = struct.Struct("=xBxx2s2s16s16s32x")  # inet_diag_msg: state, ports, addresses
-_WHOLE = struct.Struct("=xBxx2s2s16s16s28xI")  # the same with the inode
+_SOCKET_WITH_INODE = struct.Struct("=xBxx2s2s16s16s28xI")  # the same with the inode
 _ATTRIBUTE = struct.Struct("=HH")
 _ACKED = struct.Struct("=I60xQ")  # tcp_info from tcpi_last_ack_recv (ms) to tcpi_bytes_acked
 _FLOW = struct.Struct("=I60xQQ")  # and tcpi_bytes_received
-_ACKED_AT = 56
+_ACKED_OFFSET = 56
 _LOOPBACK, _LOOPBACK6 = 127, bytes(15) + b"\1"
-_INFO_LEAST = 4 + _ACKED_AT + _FLOW.size
+_MIN_INFO_BYTES = 4 + _ACKED_OFFSET + _FLOW.size
 _RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 """The receive timeout, as a timeval."""
 
 
 def _dump_request(*states: int) -> bytes:
+    """Encode a request for the TCP sockets in these states, each with its tcp_info."""
     state_mask = sum(1 << state for state in states)
     return struct.pack("=IHHII", 76, _GETSOCK, _REQUEST_DUMP, 1, 0) + struct.pack(
         "=BBBB48xII", socket.AF_INET, 0, 0, 1 << (_INFO - 1), state_mask, 0
@@ -43,7 +44,7 @@ def _dump_request(*states: int) -> bytes:
 
 
 _DUMP_REQUEST = _dump_request(ESTABLISHED, LISTEN)
-_CONNECTIONS = _dump_request(ESTABLISHED)
+_CONNECTIONS_REQUEST = _dump_request(ESTABLISHED)
 """A much faster request that skips listening sockets, which all namespaces keep in one large table."""
 
 End = tuple[int, bytes, int, bytes]
@@ -52,7 +53,7 @@ SHIFT = 10
 """An address ID is ``node index << SHIFT``, plus the address's position among the node's addresses."""
 
 
-_UNKNOWN = (1 << SHIFT) - 1
+_UNLISTED = (1 << SHIFT) - 1
 
 
 class Row(NamedTuple):
@@ -74,12 +75,12 @@ def node_of(address: int) -> int:
 
 def address_position(address: int) -> int:
     """Return an address's position within its node: 0 for the primary or an unlisted address."""
-    return (address & _UNKNOWN) % _UNKNOWN
+    return (address & _UNLISTED) % _UNLISTED
 
 
 def unlisted_address_id(node: int) -> int:
     """Return the ID for any source address that a node uses but does not list as its own."""
-    return node << SHIFT | _UNKNOWN
+    return node << SHIFT | _UNLISTED
 
 
 def unmap_address(address: bytes) -> bytes:
@@ -93,17 +94,19 @@ def address_ids(nodes: Iterable[WatchedNode]) -> dict[bytes, int]:
     A secondary address that several nodes share, such as a bridge inside each container, is omitted.
     """
     ids: dict[bytes, int] = {}
-    further: dict[bytes, int] = {}
+    secondary_ids: dict[bytes, int] = {}
     for node in nodes:
-        first = node.index << SHIFT
-        ids |= dict.fromkeys(_encodings(node.address), first)
-        for i, address in enumerate(node.others[: _UNKNOWN - 1], 1):
-            for key in _encodings(address):
-                further[key] = _SEVERAL if key in further else first + i
-    return {key: number for key, number in further.items() if number != _SEVERAL} | ids
+        primary_id = node.index << SHIFT
+        ids |= dict.fromkeys(_encodings(node.address), primary_id)
+        for position, address in enumerate(node.others[: _UNLISTED - 1], 1):
+            for encoded in _encodings(address):
+                secondary_ids[encoded] = _AMBIGUOUS if encoded in secondary_ids else primary_id + position
+    return {
+        encoded: address_id for encoded, address_id in secondary_ids.items() if address_id != _AMBIGUOUS
+    } | ids
 
 
-_SEVERAL = 1 << 62
+_AMBIGUOUS = 1 << 62
 _MAPPED = bytes(10) + b"\xff\xff"
 
 
@@ -111,8 +114,8 @@ def _encodings(address: str) -> tuple[bytes, ...]:
     """Return the kernel's encodings of an address. IPv4 has a plain and an IPv4-mapped form."""
     if ":" in address:
         return (socket.inet_pton(socket.AF_INET6, address),)
-    four = socket.inet_aton(address)
-    return four + bytes(12), _MAPPED + four
+    packed = socket.inet_aton(address)
+    return packed + bytes(12), _MAPPED + packed
 
 
 def open_diag_socket(nodes: WatchedNodes, node: WatchedNode) -> socket.socket:
@@ -142,11 +145,11 @@ def dump(
     another node are kept. ``strange`` lists peers that their address does not identify (see
     ``socket_owners``). Connections to unknown addresses go to ``strays``. Raises Refused if the dump fails.
     """
-    request = _CONNECTIONS if connections_only else _DUMP_REQUEST
+    request = _CONNECTIONS_REQUEST if connections_only else _DUMP_REQUEST
     _request_dump(
         sock,
         buffer,
-        lambda length: _read(buffer, length, own, index, ends, listening, strange, strays),
+        lambda length: _parse_endpoints(buffer, length, own, index, ends, listening, strange, strays),
         request,
     )
 
@@ -154,14 +157,16 @@ def dump(
 def rows(sock: socket.socket, buffer: bytearray, listening: set[int]) -> list[Row]:
     """Return a namespace's established sockets and fill in ``listening``. Raises Refused."""
     result: list[Row] = []
-    _request_dump(sock, buffer, lambda length: _read_whole(buffer, length, result, listening))
+    _request_dump(sock, buffer, lambda length: _parse_rows(buffer, length, result, listening))
     return result
 
 
 def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
     """Return the connections that a namespace closed in the last minute. Raises Refused."""
     result: list[Row] = []
-    _request_dump(sock, buffer, lambda n: _read_whole(buffer, n, result, set()), _dump_request(TIME_WAIT))
+    _request_dump(
+        sock, buffer, lambda length: _parse_rows(buffer, length, result, set()), _dump_request(TIME_WAIT)
+    )
     return result
 
 
@@ -179,85 +184,103 @@ def _request_dump(
         ) from None
 
 
-def _read(
+def _parse_endpoints(
     buffer: bytearray,
     length: int,
-    own: int,
-    index: Mapping[bytes, int],
+    node_index: int,
+    address_ids: Mapping[bytes, int],
     ends: dict[End, tuple[int, int]],
     listening: set[int],
-    foreign_pairs: Mapping[tuple[bytes, bytes], int],
-    strays: list[UnmatchedEndpoint],
+    ambiguous: Mapping[tuple[bytes, bytes], int],
+    unmatched: list[UnmatchedEndpoint],
 ) -> bool:
-    head, fields, node = _HEAD.unpack_from, _SOCKET.unpack_from, index.get
-    offset, info = 0, 0
+    """Parse one part of a dump into ``ends``, ``listening`` and ``unmatched``; return True at its end.
+
+    The arguments are those of ``dump``.
+    """
+    unpack_header, unpack_socket, address_id_of = (
+        _MESSAGE_HEADER.unpack_from,
+        _SOCKET.unpack_from,
+        address_ids.get,
+    )
+    offset, info_offset = 0, 0
     while offset < length:
-        size, kind = head(buffer, offset)
+        size, kind = unpack_header(buffer, offset)
         if kind == _DONE:
             return True
         if kind == _ERROR:
-            raise _error(buffer, offset)
-        state, port, peer_port, source, target = fields(buffer, offset + 16)
+            raise _decode_error(buffer, offset)
+        state, port, peer_port, source, target = unpack_socket(buffer, offset + 16)
         if state == LISTEN:
             listening.add(int.from_bytes(port, "big"))
         else:
-            peer = node(target)
-            if foreign_pairs:
-                peer = foreign_pairs.get((unmap_address(target), peer_port), peer)
+            peer_id = address_id_of(target)
+            if ambiguous:
+                peer_id = ambiguous.get((unmap_address(target), peer_port), peer_id)
             if (
-                peer is not None
-                and peer >> SHIFT != own
-                and (here := node(source)) is not None
-                and here >> SHIFT == own
+                peer_id is not None
+                and peer_id >> SHIFT != node_index
+                and (local_id := address_id_of(source)) is not None
+                and local_id >> SHIFT == node_index
             ):
-                info = _info(buffer, offset, size, info)
-                ends[here, port, peer, peer_port] = (
-                    _ACKED.unpack_from(buffer, offset + info + _ACKED_AT) if info else (0, 0)
+                info_offset = _find_tcp_info(buffer, offset, size, info_offset)
+                ends[local_id, port, peer_id, peer_port] = (
+                    _ACKED.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET)
+                    if info_offset
+                    else (0, 0)
                 )
-            elif peer is None and target[0] != _LOOPBACK and target != _LOOPBACK6:
-                info = _info(buffer, offset, size, info)
-                if info:
-                    last_ms, acked, received = _FLOW.unpack_from(buffer, offset + info + _ACKED_AT)
-                    strays.append(UnmatchedEndpoint(own, port, peer_port, last_ms, acked, received, target))
+            elif peer_id is None and target[0] != _LOOPBACK and target != _LOOPBACK6:
+                info_offset = _find_tcp_info(buffer, offset, size, info_offset)
+                if info_offset:
+                    last_ms, acked, received = _FLOW.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET)
+                    unmatched.append(
+                        UnmatchedEndpoint(node_index, port, peer_port, last_ms, acked, received, target)
+                    )
         offset += size + 3 & ~3
     return False
 
 
-def _read_whole(buffer: bytearray, length: int, result: list[Row], listening: set[int]) -> bool:
-    offset, info = 0, 0
+def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listening: set[int]) -> bool:
+    """Parse one part of a dump into ``socket_rows`` and ``listening``; return True at its end."""
+    offset, info_offset = 0, 0
     while offset < length:
-        size, kind = _HEAD.unpack_from(buffer, offset)
+        size, kind = _MESSAGE_HEADER.unpack_from(buffer, offset)
         if kind == _DONE:
             return True
         if kind == _ERROR:
-            raise _error(buffer, offset)
-        state, port, peer_port, source, target, inode = _WHOLE.unpack_from(buffer, offset + 16)
+            raise _decode_error(buffer, offset)
+        state, port, peer_port, source, target, inode = _SOCKET_WITH_INODE.unpack_from(buffer, offset + 16)
         if state == LISTEN:
             listening.add(int.from_bytes(port, "big"))
         else:
-            info = _info(buffer, offset, size, info)
-            *seen, received = _FLOW.unpack_from(buffer, offset + info + _ACKED_AT) if info else (0, 0, 0)
-            result.append(Row(source, port, target, peer_port, inode, (seen[0], seen[1]), received))
+            info_offset = _find_tcp_info(buffer, offset, size, info_offset)
+            *ack_stats, received = (
+                _FLOW.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET) if info_offset else (0, 0, 0)
+            )
+            socket_rows.append(
+                Row(source, port, target, peer_port, inode, (ack_stats[0], ack_stats[1]), received)
+            )
         offset += size + 3 & ~3
     return False
 
 
-def _error(buffer: bytearray, offset: int) -> OSError:
+def _decode_error(buffer: bytearray, offset: int) -> OSError:
+    """Return the error that the netlink error message at ``offset`` reports."""
     code = -struct.unpack_from("=i", buffer, offset + 16)[0]
     return OSError(code or errno.EIO, os.strerror(code or errno.EIO))
 
 
-def _info(buffer: bytearray, offset: int, size: int, guess: int) -> int:
+def _find_tcp_info(buffer: bytearray, offset: int, size: int, guess: int) -> int:
     """Return the position of tcp_info relative to ``offset``, or 0 if absent. Try ``guess`` first."""
     unpack = _ATTRIBUTE.unpack_from
-    if guess and guess + _INFO_LEAST <= size + 4:
+    if guess and guess + _MIN_INFO_BYTES <= size + 4:
         length, kind = unpack(buffer, offset + guess - 4)
-        if kind == _INFO and length >= _INFO_LEAST:
+        if kind == _INFO and length >= _MIN_INFO_BYTES:
             return guess
-    position = 16 + 72
+    position = 16 + 72  # the attributes follow nlmsghdr and inet_diag_msg
     while position + 4 <= size:
         length, kind = unpack(buffer, offset + position)
-        if kind == _INFO and length >= _INFO_LEAST:
+        if kind == _INFO and length >= _MIN_INFO_BYTES:
             return position + 4
         if length < 4:
             break

@@ -25,20 +25,24 @@ _VERSIONS = {4: (nft.NFPROTO_IPV4, nft.TYPE_IPV4, 12, 4), 6: (nft.NFPROTO_IPV6, 
 _SOCKET = re.compile(r"^ *\d+: (\w+):(\w+)(?: +\S+){7} +(\d+)", re.MULTILINE)
 
 
-def _header(length: int, kind: int) -> bytes:
+def _attribute_pattern(length: int, kind: int) -> bytes:
+    """Return the regular expression for the header of a netlink attribute with this payload length."""
     return re.escape(struct.pack("=HH", 4 + length, kind))
 
 
-def _element(key_length: int) -> re.Pattern[bytes]:
+def _element_pattern(key_length: int) -> re.Pattern[bytes]:
     """Match a dumped element's key and packet count. A generic attribute parser is several times slower."""
-    padding = b"(?:%s)?" % _header(0, 3)
-    counter = padding + _header(8, 1) + b".{8}" + padding + _header(8, 2) + b"(.{8})"
+    # A counter has a byte count (attribute 1) and a packet count (2), each after optional padding (3).
+    padding = b"(?:%s)?" % _attribute_pattern(0, 3)
+    counter = padding + _attribute_pattern(8, 1) + b".{8}" + padding + _attribute_pattern(8, 2) + b"(.{8})"
     return re.compile(
-        _header(key_length, 1) + b"(.{%d}).{8,16}?counter\0.{4}" % key_length + counter, re.DOTALL
+        _attribute_pattern(key_length, 1) + b"(.{%d}).{8,16}?counter\0.{4}" % key_length + counter, re.DOTALL
     )
 
 
-_ELEMENTS = {version: _element(2 * length + 4) for version, (_, _, _, length) in _VERSIONS.items()}
+_ELEMENT_PATTERNS = {
+    version: _element_pattern(2 * length + 4) for version, (_, _, _, length) in _VERSIONS.items()
+}
 
 
 def decode(key: bytes) -> tuple[bytes, bytes, int, int]:
@@ -54,6 +58,7 @@ def bound_ports() -> dict[int, int]:
     for path in filter(os.path.exists, ("/proc/thread-self/net/udp", "/proc/thread-self/net/udp6")):
         with open(path) as file:
             for address, port, inode in _SOCKET.findall(file.read()):
+                # An IPv4 address is 8 hex digits in host byte order. Longer ones are IPv6.
                 if len(address) > 8 or struct.pack("=I", int(address, 16))[0] != 127:
                     ports[int(inode)] = int(port, 16)
     return ports
@@ -79,7 +84,7 @@ class UdpCounters:
             self._nft.commit(self._commands(version))
             self._versions.add(version)
         dump = b"".join(self._nft.dump_set(self._name, "flows", family=_VERSIONS[version][0]))
-        flows: list[tuple[bytes, bytes]] = _ELEMENTS[version].findall(dump)
+        flows: list[tuple[bytes, bytes]] = _ELEMENT_PATTERNS[version].findall(dump)
         if len(flows) >= MAX_FLOWS:
             raise OSError(errno.ENOSPC, f"there are more than {MAX_FLOWS} flows")
         if not flows and b"counter\0" in dump:
@@ -91,27 +96,34 @@ class UdpCounters:
         self._nft.close()
 
     def _commands(self, version: int) -> list[bytes]:
-        family, address, offset, length = _VERSIONS[version]
-        key = (
-            address << 12 | address << 6 | nft.TYPE_MARK,
-            2 * length + 4,
+        """Build the table that counts the packets of one IP version by addresses and ports."""
+        family, address_type, source_offset, address_size = _VERSIONS[version]
+        key_type = (
+            address_type << 12 | address_type << 6 | nft.TYPE_MARK,
+            2 * address_size + 4,
         )  # both ports are one 32-bit value
-        first = nft.REG32_00
+        register = nft.REG32_00
         # The kernel has a fast path for loads of up to four bytes.
-        addresses = (nft.load_network(offset + at, length, first + at // 4) for at in (0, length))
-        udp = (
-            nft.load_network(9, 1, first) if version == 4 else nft.load_meta(nft.META_L4PROTO, first),
-            nft.same(first, bytes([socket.IPPROTO_UDP])),
+        load_addresses = (
+            nft.load_network(source_offset + start, address_size, register + start // 4)
+            for start in (0, address_size)
         )
-        count = (
-            *addresses,
-            nft.load_transport(0, 4, first + length // 2),
-            nft.count_in_set("flows", 1, first, _EXPIRY_MS),
+        match_udp = (
+            nft.load_network(9, 1, register) if version == 4 else nft.load_meta(nft.META_L4PROTO, register),
+            nft.same(register, bytes([socket.IPPROTO_UDP])),
+        )
+        count_flow = (
+            *load_addresses,
+            nft.load_transport(0, 4, register + address_size // 2),
+            nft.count_in_set("flows", 1, register, _EXPIRY_MS),
         )
         flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
         return [
             nft.table(self._name, family=family, owned=True),
-            nft.new_set(self._name, "flows", 1, key, flags=flags, family=family),
+            nft.new_set(self._name, "flows", 1, key_type, flags=flags, family=family),
             nft.chain(self._name, "count", self._hook, _PRIORITY, family=family),
-            *(nft.rule(self._name, "count", *one, *count, family=family) for one in self._selectors or [udp]),
+            *(
+                nft.rule(self._name, "count", *selector, *count_flow, family=family)
+                for selector in self._selectors or [match_udp]
+            ),
         ]

@@ -42,7 +42,7 @@ class UdpFlows:
     def __init__(self, nodes: WatchedNodes) -> None:
         self._nodes = nodes
         self._namespaces: dict[tuple[int, int], _Namespace] = {}
-        self._owners: dict[bytes, list[WatchedNode]] | None = None
+        self._nodes_by_address: dict[bytes, list[WatchedNode]] | None = None
         self._senders: dict[str, set[str]] = {}
         """Node → the nodes from which packets have arrived since the last report."""
         self._errors: dict[str, str] = {}
@@ -68,7 +68,7 @@ class UdpFlows:
 
     def forget_addresses(self) -> None:
         """Attribute all flows again, after a change of addresses or ports."""
-        self._owners = None
+        self._nodes_by_address = None
         for namespace in self._namespaces.values():
             namespace.flows.clear()
 
@@ -89,12 +89,21 @@ class UdpFlows:
             self.forget_addresses()
         if self._counting or not self._automatic:
             return
-        helpers = {n.index for n in (*self._nodes, *self._nodes.far.values()) if n.name in self._helpers}
-        if any(helpers.isdisjoint((node_of(a), node_of(b))) for a, _, b, _ in table.ends):
+        helper_indices = {
+            watched.index
+            for watched in (*self._nodes, *self._nodes.far.values())
+            if watched.name in self._helpers
+        }
+        if any(
+            helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
+            for local_id, _, remote_id, _ in table.ends
+        ):
             return
         for node in list(self._nodes):
             with contextlib.suppress(Refused), self._nodes.inside(self._nodes.get(node.name)):
-                self._counting = any(not self._nodes.is_probe_port(node, p) for p in bound_ports().values())
+                self._counting = any(
+                    not self._nodes.is_probe_port(node, port) for port in bound_ports().values()
+                )
             if self._counting:
                 return
             yield None
@@ -102,24 +111,24 @@ class UdpFlows:
     def read(self) -> Task[None]:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
         yield from self.unidentified.poll()
-        names: dict[tuple[int, int], list[str]] = {}
+        names_by_namespace: dict[tuple[int, int], list[str]] = {}
         for node in self._nodes if self._counting else ():
-            names.setdefault(node.identity, []).append(node.name)
-        until = monotonic() + SLICE_S
-        for together in names.values():
-            for name in together:
+            names_by_namespace.setdefault(node.identity, []).append(node.name)
+        slice_end = monotonic() + SLICE_S
+        for node_names in names_by_namespace.values():
+            for name in node_names:
                 self._senders.setdefault(name, set())
             try:
-                self._read_namespace([self._nodes.get(name) for name in together])
+                self._read_namespace([self._nodes.get(name) for name in node_names])
             except (OSError, Refused) as error:
                 text = (
-                    f"UDP packets cannot be counted at {together[0]} ({error}); "
+                    f"UDP packets cannot be counted at {node_names[0]} ({error}); "
                     f"this needs nftables and Linux 5.12"
                 )
-                self._errors |= dict.fromkeys(together, text)
-            if monotonic() >= until:
+                self._errors |= dict.fromkeys(node_names, text)
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
+                slice_end = monotonic() + SLICE_S
 
     def report(self) -> dict[str, Any]:
         """Return a sample's ``udp``: node → its senders since the last report, or why they are unknown."""
@@ -140,10 +149,15 @@ class UdpFlows:
         ]
 
     def _release(self, names: frozenset[str]) -> None:
-        for identity in [i for i, namespace in self._namespaces.items() if namespace.nodes & names]:
+        """Remove the counters of the namespaces that contain any of these nodes."""
+        for identity in [key for key, namespace in self._namespaces.items() if namespace.nodes & names]:
             self._namespaces.pop(identity).counters.close()
 
     def _read_namespace(self, nodes: list[WatchedNode]) -> None:
+        """Read the counters of the namespace that these nodes share, and record the senders.
+
+        A node counts as a sender if the packet count of one of its flows has changed since the last read.
+        """
         first = nodes[0]
         if first.lacks_namespace or not self._counting:
             return
@@ -153,17 +167,25 @@ class UdpFlows:
         namespace = self._namespaces[first.identity]
         namespace.nodes = {node.name for node in nodes}
         packets: dict[bytes, bytes] = {}
-        for version in {6 if ":" in a else 4 for node in nodes for a in (node.address, *node.others)}:
+        for version in {
+            6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)
+        }:
             packets.update(namespace.counters.read(version))
         if namespace.flows.keys() != packets.keys():
-            known = namespace.flows
-            namespace.flows = {k: known[k] if k in known else self._attribute(k, nodes) for k in packets}
+            previous_flows = namespace.flows
+            namespace.flows = {
+                flow_key: previous_flows[flow_key]
+                if flow_key in previous_flows
+                else self._attribute(flow_key, nodes)
+                for flow_key in packets
+            }
         for key, _ in packets.items() - namespace.packets.items():
             if (flow := namespace.flows[key]) and flow.peering:
                 self._senders[flow.target].add(flow.source)
         namespace.packets = packets
 
     def _attribute(self, key: bytes, receivers: list[WatchedNode]) -> _Flow | None:
+        """Identify the sender and receiver of a flow. Return None unless it connects exactly two nodes."""
         source_address, address, source_port, port = decode(key)
         sources = self._owners_of(source_address, source_port)
         targets = [node for node in self._owners_of(address, port) if node in receivers]
@@ -171,14 +193,19 @@ class UdpFlows:
         if not sources or not targets or any(self._nodes.is_probe_port(*end) for end in ends):
             return None
         source, target = sources[0].name, targets[0].name
-        declared = [(self._nodes.ports_of(node.name), used) for node, used in ends]
+        declared_and_used = [(self._nodes.ports_of(node.name), used) for node, used in ends]
         if (
             targets[0].shared
             and self._nodes.ports_of(target)
-            and not any(p in d.values() for d, p in declared)
+            and not any(
+                used_port in declared_ports.values() for declared_ports, used_port in declared_and_used
+            )
         ):
             return None  # another program on the host
-        peering = self._ports is None or any(p in numbers(d, self._ports) for d, p in declared)
+        peering = self._ports is None or any(
+            used_port in numbers(declared_ports, self._ports)
+            for declared_ports, used_port in declared_and_used
+        )
         if len(ends) > 2:
             if peering:
                 self._ambiguous[target] = (
@@ -193,24 +220,24 @@ class UdpFlows:
 
     def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
         """Mark a node's traffic as ambiguous if the node seems to use more than one protocol."""
-        first = self._first_ports.setdefault(node, (source_port, port))
+        first_ports = self._first_ports.setdefault(node, (source_port, port))
         if port in self._listening.get(node, ()):
             self._ambiguous[node] = (
                 f"{node} also listens on TCP port {port}, so its UDP traffic may be only discovery"
             )
-        elif source_port not in first and port not in first:
-            text = (
-                f"{node} receives UDP traffic on ports {first[1]} and {port}, so some may be only discovery"
-            )
+        elif source_port not in first_ports and port not in first_ports:
+            text = f"{node} receives UDP traffic on ports {first_ports[1]} and {port}, so some may be only discovery"
             self._ambiguous.setdefault(node, text)
 
     def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
         """Return the nodes with this address, preferring those that declare the port."""
-        if self._owners is None:
-            self._owners = {}
+        if self._nodes_by_address is None:
+            self._nodes_by_address = {}
             for node in (*self._nodes, *self._nodes.far.values()):
-                for text in {node.address, *node.others}:
-                    packed = socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
-                    self._owners.setdefault(packed, []).append(node)
-        owners = self._owners.get(address, [])
+                for node_address in {node.address, *node.others}:
+                    packed = socket.inet_pton(
+                        socket.AF_INET6 if ":" in node_address else socket.AF_INET, node_address
+                    )
+                    self._nodes_by_address.setdefault(packed, []).append(node)
+        owners = self._nodes_by_address.get(address, [])
         return [node for node in owners if port in self._nodes.ports_of(node.name).values()] or owners

@@ -19,9 +19,12 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
         if end.port != end.peer_port and (end.node, end.peer_port, end.port) in ends:
             continue  # the node is connected to itself
         name = table.nodes[end.node].name
-        local, remote = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
+        local_port, remote_port = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
         # A listening port may also be the source port of outgoing connections, as in libp2p.
-        roles = [("out", remote, local)] + ([("in", local, remote)] if local in table.listening[name] else [])
+        # A role is (direction, server port, client port).
+        roles = [("out", remote_port, local_port)] + (
+            [("in", local_port, remote_port)] if local_port in table.listening[name] else []
+        )
         fields = end.peer.hex(), end.acked, end.received
         rows += [[name, *role, *fields] for role in roles if blocked is None or role[1] in blocked]
     return rows

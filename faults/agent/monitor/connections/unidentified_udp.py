@@ -66,23 +66,29 @@ class UnidentifiedFlows:
         identified: list[list[Any]] = []
         errors: list[list[Any]] = []
         for node, state in self._watched():
-            across = {name for pair in crossing if node.name in pair for name in pair} - {node.name}
+            peers_across_cut = {name for pair in crossing if node.name in pair for name in pair} - {node.name}
             try:
-                rows = self._read(node, state, across)
+                rows = self._read(node, state, peers_across_cut)
                 flows += [row for row in rows if blocked is None or row[2] in blocked or row[3] in blocked]
             except (OSError, Refused) as error:
                 errors.append([node.name, str(error)])
-            identified += [[a, node.name, p] for p, names in state.senders.items() for a in names & across]
+            identified += [
+                [sender, node.name, port]
+                for port, names in state.senders.items()
+                for sender in names & peers_across_cut
+            ]
             yield None
         return {"udp_unidentified": flows, "udp_identified": identified, "udp_errors": errors}
 
     def _watched(self) -> Iterator[tuple[WatchedNode, _NodeState]]:
+        """Yield each local node that has a namespace, with its state, if counting applies to it."""
         for node in list(self._nodes) if self._nodes.far else ():
             # Nodes and settings may change while the caller yields to the event loop.
             if self.enabled and node in iter(self._nodes) and not node.lacks_namespace:
                 yield node, self._states.setdefault(node.name, _NodeState())
 
     def _release(self, names: frozenset[str]) -> None:
+        """Remove the counters of these nodes."""
         for name in names & self._states.keys():
             for counters in self._states.pop(name).counters.values():
                 counters.close()
@@ -90,21 +96,29 @@ class UnidentifiedFlows:
     def _open_ports(self, node: WatchedNode, state: _NodeState) -> set[int]:
         """Return the ports of the node's own UDP sockets, without those of other programs on its host."""
         with self._nodes.inside(node):
-            ports = {i: p for i, p in bound_ports().items() if not self._is_ignored(node, p)}
+            ports = {
+                socket_inode: bound_port
+                for socket_inode, bound_port in bound_ports().items()
+                if not self._is_ignored(node, bound_port)
+            }
         owners = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
         declared = self._nodes.ports_of(node.name).values()
         return {port for inode, port in ports.items() if inode in owners or port in declared}
 
     def _is_ignored(self, node: WatchedNode, port: int) -> bool:
+        """Return whether a port is one of Seatrial's probe ports, or an undeclared system service's."""
         is_system = port in _SYSTEM_PORTS and port not in self._nodes.ports_of(node.name).values()
         return is_system or self._nodes.is_probe_port(node, port)
 
-    def _read(self, node: WatchedNode, state: _NodeState, across: set[str]) -> list[list[Any]]:
+    def _read(self, node: WatchedNode, state: _NodeState, peers_across_cut: set[str]) -> list[list[Any]]:
         """Update the node's senders and return its ``udp_unidentified`` rows. Raises OSError, Refused."""
         ports = self._open_ports(node, state)
         if ports and not state.counters:
             with self._nodes.inside(node):
-                state.counters = {d: UdpCounters(f"_{node.index}_{d}", hook) for d, hook in _HOOKS.items()}
+                state.counters = {
+                    hook_name: UdpCounters(f"_{node.index}_{hook_name}", hook)
+                    for hook_name, hook in _HOOKS.items()
+                }
         if state.counters:
             state.next_poll = monotonic() + _POLL_S
         state.senders = {port: state.senders.get(port, set()) for port in ports}
@@ -118,7 +132,7 @@ class UnidentifiedFlows:
                 rows.append([node.name, "in", port, source_port, source.hex(), packets])
         for _, target, source_port, port, packets in self._flows(node, state, "out"):
             receivers = {receiver.name for receiver in self._nodes_at(target, port)}
-            if not receivers or receivers & across:
+            if not receivers or receivers & peers_across_cut:
                 direction = "across" if receivers else "out"
                 rows.append([node.name, direction, port, source_port, target.hex(), packets])
         return rows

@@ -48,15 +48,15 @@ def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
         if kind in (_DONE, _ERROR):
             return False
         (inode,) = _SOCKET.unpack_from(buffer, offset + 16)
-        position, named, peer = offset + 32, False, None
+        position, has_name, peer = offset + 32, False, None
         while position + _ATTRIBUTE.size <= offset + size:
-            width, what, value = _ATTRIBUTE.unpack_from(buffer, position)
-            named = named or what == _NAME
-            peer = value if what == _PEER else peer
-            if width < 4:
+            attribute_size, attribute_type, value = _ATTRIBUTE.unpack_from(buffer, position)
+            has_name = has_name or attribute_type == _NAME
+            peer = value if attribute_type == _PEER else peer
+            if attribute_size < 4:
                 raise OSError(errno.EBADMSG, "the kernel's sock_diag response is malformed")
-            position += width + 3 & ~3
-        if named and peer is not None:
+            position += attribute_size + 3 & ~3
+        if has_name and peer is not None:
             peers[inode] = peer
         offset += size + 3 & ~3
     return True
