@@ -247,8 +247,10 @@ class Clocks:
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
         """Emit ``clock`` for the tracer's result, and ``lapsed`` if another program removed the skew."""
-        if unpatched := result.get("put_back"):
-            detail = f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in unpatched)}"
+        if pids := result.get("put_back"):
+            detail = (
+                f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in pids)}"
+            )
             interval = {"from": self._verified_at.get(node, now()), "to": now()}
             self._emit("lapsed", what=KIND, node=node, **interval, detail=detail)
         self._verified_at[node] = now()

@@ -30,7 +30,7 @@ from faults.agent.undo import FILE, Record, UndoLog, read_open, start_ticks
 _STATUS_TIMEOUT_S = 10.0
 """Time allowed for a busy or starting daemon to report its status."""
 _EXIT_TIMEOUT_S = 10.0
-_LOCK_TIMEOUT_S = 40.0
+_LOCK_S = 40.0
 _RETRY_DELAY_S = 0.05
 _RECONNECT_S = 4.0
 """Grace period for a client to reconnect before its daemon is terminated."""
@@ -94,22 +94,22 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
             raise FileNotFoundError(folder.name)
         if (holder := folder.holder()) and holder["run"] == LAB:
             return {**holder, "client": True}
-        daemon_status = _query_status(folder)
-        if daemon_status and daemon_status["client"]:
-            return daemon_status
+        daemon = _query_status(folder)
+        if daemon and daemon["client"]:
+            return daemon
         waited_s = time.monotonic() - started_at
-        if daemon_status and waited_s > _RECONNECT_S:
+        if daemon and waited_s > _RECONNECT_S:
             open_records[:] = read_open(folder.path) or open_records
-            _terminate(daemon_status)
+            _terminate(daemon)
         elif (
-            not daemon_status
+            not daemon
             and waited_s > _STATUS_TIMEOUT_S
             and (holder := folder.holder())
             and holder.get("since")
         ):
             open_records[:] = read_open(folder.path) or open_records
             _terminate(holder)  # an unresponsive daemon cannot be serving a client
-        if waited_s > _LOCK_TIMEOUT_S:
+        if waited_s > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
             )

@@ -112,7 +112,7 @@ class Call(NamedTuple):
         return os.readlink(f"/proc/{self.thread}/" + ("cwd" if fd == _AT_FDCWD else f"fd/{fd}"))
 
     def _read_path(self, directory_fd: int, address: int) -> str:
-        """Read a path argument from the caller's memory, and resolve it relative to a directory descriptor."""
+        """Read a path from the caller's memory, and resolve it relative to a directory descriptor."""
         with open(f"/proc/{self.thread}/mem", "rb", buffering=0) as memory:
             path = os.fsdecode(os.pread(memory.fileno(), _PATH_MAX, address).partition(b"\0")[0])
         if not os.path.isabs(path):

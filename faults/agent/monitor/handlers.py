@@ -230,7 +230,10 @@ class Monitor:
         queries = {entry.key: entry for entry in map(Entry, request.fields["gets"])}
 
         def done(outcomes: dict[str, QueryResult]) -> None:
-            filtered = {k: replace(o, body=queries[k].filter_lines(o.body)) for k, o in outcomes.items()}
+            filtered = {
+                query_key: replace(result, body=queries[query_key].filter_lines(result.body))
+                for query_key, result in outcomes.items()
+            }
             request.ok({key: outcome.describe() for key, outcome in filtered.items()})
 
         self._router.fetch(queries, request.seconds("timeout", FETCH_TIMEOUT_S), done)

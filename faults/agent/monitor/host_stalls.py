@@ -53,28 +53,44 @@ def lost_time(
     ``late_s`` is the monitor process's own lateness, and ``capacity`` the number of usable cores.
     """
     elapsed_s = after.at - before.at
-    host = HostDelays(*(b - a for a, b in zip(before.host, after.host)))
-    pairs = [(before.nodes[name], now) for name, now in after.nodes.items() if name in before.nodes]
-    waits = [_waited_s(a, b, elapsed_s) for a, b in pairs if b.limited_s <= a.limited_s]
+    host_delays = HostDelays(*(later - earlier for earlier, later in zip(before.host, after.host)))
+    node_readings = [
+        (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
+    ]
+    waits = [
+        _waited_s(earlier, later, elapsed_s)
+        for earlier, later in node_readings
+        if later.limited_s <= earlier.limited_s
+    ]
     waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
-    waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0
+    waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0  # the median
     # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
-    used_s = sum(_used_s(a, b) for a, b in pairs) * node_count / max(1, len(pairs))
+    used_s = (
+        sum(_used_s(earlier, later) for earlier, later in node_readings)
+        * node_count
+        / max(1, len(node_readings))
+    )
     withheld_s = elapsed_s - used_s / capacity
-    delays = {"cpu": waited_s, "throttled": host.throttled, "steal": host.steal}
-    if host.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
-        delays |= {"cpu": 0.0, "throttled": max(host.throttled, waited_s)}
-    delays |= {name: s for name, s in (("io", host.io), ("memory", host.memory)) if s >= BLOCKED * elapsed_s}
+    delays = {"cpu": waited_s, "throttled": host_delays.throttled, "steal": host_delays.steal}
+    if host_delays.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
+        delays |= {"cpu": 0.0, "throttled": max(host_delays.throttled, waited_s)}
+    delays |= {
+        name: pressure_s
+        for name, pressure_s in (("io", host_delays.io), ("memory", host_delays.memory))
+        if pressure_s >= BLOCKED * elapsed_s
+    }
     cause = max(delays, key=delays.__getitem__)
     lost_s = min(max(delays[cause], late_s), withheld_s)
     if lost_s < max(FREEZE_S, STARVED * elapsed_s):
         return None
+    # No counter explains the lateness: this process either waited for a CPU, or was suspended.
     if delays[cause] < late_s / 4:
         cause = "cpu" if after.own_wait_s - before.own_wait_s >= late_s / 2 else "suspended"
     return lost_s, cause
 
 
 def _used_s(before: NodeDelays, after: NodeDelays) -> float:
+    """Return the CPU time that a node's processes used between two readings."""
     return sum(max(0.0, cpu_s - before.cpu_s.get(pid, cpu_s)) for pid, cpu_s in after.cpu_s.items())
 
 
@@ -84,21 +100,31 @@ def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
     A runtime's housekeeping thread wakes so often that it always waits on a busy host. So the longest delay
     counts only if the threads that did the work waited too.
     """
-    pairs = [(before.threads[name], now) for name, now in after.threads.items() if name in before.threads]
-    times = [(b.ran_s - a.ran_s, b.waited_s - a.waited_s) for a, b in pairs if b.ran_s > a.ran_s]
+    thread_readings = [
+        (before.threads[name], latest) for name, latest in after.threads.items() if name in before.threads
+    ]
+    times = [
+        (later.ran_s - earlier.ran_s, later.waited_s - earlier.waited_s)
+        for earlier, later in thread_readings
+        if later.ran_s > earlier.ran_s
+    ]
     if not times:
         return 0.0
-    mean_s = sum(ran * waited for ran, waited in times) / sum(ran for ran, _ in times)
-    return max(waited for _, waited in times) if mean_s >= WORKERS_WAIT * elapsed_s else mean_s
+    weighted_mean_s = sum(ran * waited for ran, waited in times) / sum(ran for ran, _ in times)
+    return (
+        max(waited for _, waited in times) if weighted_mean_s >= WORKERS_WAIT * elapsed_s else weighted_mean_s
+    )
 
 
 def _with_descendants(pids: Sequence[int]) -> list[int]:
     """Add the children of the processes, because a node's oldest process may only be a wrapper."""
-    family = list(pids[:MAX_PROCESSES])
-    for pid in family:
+    with_descendants = list(pids[:MAX_PROCESSES])
+    for pid in with_descendants:
         children = [int(child) for child in read(f"/proc/{pid}/task/{pid}/children").split()]
-        family += [child for child in children if child not in family][: MAX_PROCESSES - len(family)]
-    return family
+        with_descendants += [child for child in children if child not in with_descendants][
+            : MAX_PROCESSES - len(with_descendants)
+        ]
+    return with_descendants
 
 
 class HostStallDetector:
@@ -108,13 +134,13 @@ class HostStallDetector:
         self, loop: MonitorLoop, nodes: WatchedNodes, emit: Callable[[dict[str, Any]], None]
     ) -> None:
         self._loop, self._nodes, self._emit = loop, nodes, emit
-        self._kernel = KernelDelays()
-        self._capacity = self._kernel.capacity()
+        self._kernel_delays = KernelDelays()
+        self._capacity = self._kernel_delays.capacity()
         self._sampled: Mapping[str, Sequence[int]] = {}
         self._node_count = 0
         self._resample_at = 0.0
         self._reading: Reading | None = None
-        self._ticked = self._cpu_s = 0.0
+        self._last_tick_at = self._cpu_time_at_tick = 0.0
 
     def start(self) -> None:
         """Begin to watch the host, unless that is already being done."""
@@ -123,34 +149,40 @@ class HostStallDetector:
             self._schedule()
 
     def _schedule(self) -> None:
-        self._ticked, self._cpu_s = monotonic(), process_time()
-        self._loop.at(self._ticked + TICK_S, self._tick)
+        self._last_tick_at, self._cpu_time_at_tick = monotonic(), process_time()
+        self._loop.at(self._last_tick_at + TICK_S, self._tick)
 
     def _tick(self) -> None:
+        """Measure how late this timer is. After a freeze or a full period, read the counters and report."""
         assert self._reading is not None
         now = monotonic()
-        late_s = now - self._ticked - TICK_S - (process_time() - self._cpu_s)  # own work is no stall
-        frozen = self._ticked if late_s >= FREEZE_S else None
+        late_s = (
+            now - self._last_tick_at - TICK_S - (process_time() - self._cpu_time_at_tick)
+        )  # own work is no stall
+        frozen_since = self._last_tick_at if late_s >= FREEZE_S else None
         self._schedule()
-        if frozen is not None or now - self._reading.at >= PERIOD_S:
+        if frozen_since is not None or now - self._reading.at >= PERIOD_S:
             before, self._reading = self._reading, self._read()
-            self._report(before, self._reading, frozen, late_s)
+            self._report_stall(before, self._reading, frozen_since, late_s)
             if now >= self._resample_at:
                 self._resample(now)
 
-    def _report(self, before: Reading, after: Reading, frozen: float | None, late_s: float) -> None:
+    def _report_stall(
+        self, before: Reading, after: Reading, frozen_since: float | None, late_s: float
+    ) -> None:
         """Report the period if it was mostly lost; otherwise the freeze at its end, if there was one."""
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
-        start, lost = before.at, measure(before, late_s=0.0)
-        if frozen is not None and (lost is None or lost[0] < late_s):
-            start, lost = frozen, measure(before._replace(at=frozen), late_s=late_s)
-        if lost is not None:
+        start, stall = before.at, measure(before, late_s=0.0)
+        if frozen_since is not None and (stall is None or stall[0] < late_s):
+            start, stall = frozen_since, measure(before._replace(at=frozen_since), late_s=late_s)
+        if stall is not None:
             period = {"at": after.at, "from": start, "to": after.at}
-            self._emit({"event": "host_stall", **period, "lost_s": round(lost[0], 3), "cause": lost[1]})
+            self._emit({"event": "host_stall", **period, "lost_s": round(stall[0], 3), "cause": stall[1]})
 
     def _resample(self, now: float) -> None:
+        """Choose at most ``SAMPLED_NODES`` evenly spaced running nodes, whose counters are read."""
         running = known_processes(self._nodes)
-        names = list(running)[:: max(1, -(-len(running) // SAMPLED_NODES))]
+        names = list(running)[:: max(1, -(-len(running) // SAMPLED_NODES))]  # the step is rounded up
         sampled = {name: _with_descendants(running[name]) for name in names}
         self._node_count = len(running)
         self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
@@ -159,7 +191,8 @@ class HostStallDetector:
             self._reading = self._read()
 
     def _read(self) -> Reading:
-        nodes = {name: self._kernel.node(pids) for name, pids in self._sampled.items()}
-        host, own_thread = self._kernel.host(), self._kernel.thread(str(os.getpid()))
-        self._kernel.close_unused()
+        """Read the counters of the host, the sampled nodes and this process."""
+        nodes = {name: self._kernel_delays.node(pids) for name, pids in self._sampled.items()}
+        host, own_thread = self._kernel_delays.host(), self._kernel_delays.thread(str(os.getpid()))
+        self._kernel_delays.close_unused()
         return Reading(monotonic(), host, nodes, own_thread.waited_s)

@@ -70,7 +70,9 @@ class KernelDelays:
     def host(self) -> HostDelays:
         """Read the counters of the host and of the agent's own cgroups."""
         throttled_s = max(map(self._throttled_s, self._own_cgroups), default=0.0)  # summed over the CPUs
-        io_s, memory_s = (_pressure_s(self._files.read(f"/proc/pressure/{n}")) for n in ("io", "memory"))
+        io_s, memory_s = (
+            _pressure_s(self._files.read(f"/proc/pressure/{resource}")) for resource in ("io", "memory")
+        )
         return HostDelays(throttled_s / self._cpus, _steal_s(self._files.read("/proc/stat")), io_s, memory_s)
 
     def node(self, pids: Iterable[int]) -> NodeDelays:
@@ -88,10 +90,11 @@ class KernelDelays:
             cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
-        limits = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(
+        # Throttling is read from the first process's cgroups, except those that also contain the agent.
+        node_cgroups = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(
             self._own_cgroups
         )
-        return NodeDelays(cpu_s, times, sum(map(self._throttled_s, limits)))
+        return NodeDelays(cpu_s, times, sum(map(self._throttled_s, node_cgroups)))
 
     def thread(self, task: str) -> ThreadTimes:
         """Read ``/proc/TASK/schedstat``."""
@@ -103,10 +106,14 @@ class KernelDelays:
         self._files.close_unused()
 
     def _throttled_s(self, cgroup: str) -> float:
+        """Return the time for which a cgroup was throttled. Cgroup v2 reports microseconds, and v1
+        nanoseconds.
+        """
         match = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
         return int(match[2]) / (1e6 if match[1] == b"usec" else 1e9) if match else 0.0
 
     def _cached_cgroups(self, pid: int) -> list[str]:
+        """Return ``_cgroups(pid)``, cached by the contents of the process's cgroup file."""
         membership = self._files.read(f"/proc/{pid}/cgroup")
         if len(membership) == MAX_BYTES:  # it may be truncated
             return self._cgroups(pid)

@@ -20,9 +20,9 @@ from faults.agent.ports import Ports
 from faults.agent.reply import Refused
 
 CLONE_NEWNET = 0x40000000
-_PORTS = (9, 19)
-_STEP = 20
-_AWAY = -1
+_BASE_PORTS = (9, 19)
+_PORT_STEP = 20
+_NO_NAMESPACE = -1
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -37,7 +37,7 @@ def is_address(text: str) -> bool:
 
 def probe_ports(alike: int) -> list[int]:
     """Return the heartbeat and scan UDP ports of ``alike`` nodes sharing a namespace and address."""
-    return [base + _STEP * slot for slot in range(alike) for base in _PORTS]
+    return [base + _PORT_STEP * slot for slot in range(alike) for base in _BASE_PORTS]
 
 
 class AddressUnavailable(Refused):
@@ -70,12 +70,12 @@ class WatchedNode:
 
     def port(self, base: int) -> int:
         """Return the node's UDP port for heartbeats (base 9) or scans (19). 0 (any port) stays 0."""
-        return base + _STEP * self.slot if base else 0
+        return base + _PORT_STEP * self.slot if base else 0
 
     @property
     def lacks_namespace(self) -> bool:
         """Whether it has no network namespace now."""
-        return self.ns == _AWAY
+        return self.ns == _NO_NAMESPACE
 
     @property
     def family(self) -> socket.AddressFamily:
@@ -94,8 +94,8 @@ class WatchedNodes:
     """The nodes by name, in order, and the local ports of the monitor process's TCP connections."""
 
     def __init__(self) -> None:
-        self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        self.home = os.fstat(self._home).st_ino
+        self._own_namespace_fd = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        self.home = os.fstat(self._own_namespace_fd).st_ino
         """The inode of the monitor process's own network namespace."""
         self._nodes: dict[str, WatchedNode] = {}
         self._listeners: list[Callable[[frozenset[str]], None]] = []
@@ -120,75 +120,89 @@ class WatchedNodes:
         marks a node that temporarily has no namespace and is unreachable. Raises Refused.
         """
         described = list(described)
-        fresh: dict[str, tuple[str, int, tuple[int, int]] | None] = {}
+        # Name → (address, namespace descriptor, namespace identity), or None for a node to remove.
+        opened: dict[str, tuple[str, int, tuple[int, int]] | None] = {}
         try:
             for item in described:
-                fresh[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
+                opened[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
         except BaseException:
-            for made in fresh.values():
-                if made is not None:
-                    _close(made[1])
+            for opened_node in opened.values():
+                if opened_node is not None:
+                    _close_namespace(opened_node[1])
             raise
-        changed = frozenset(n for n, made in fresh.items() if n in self._nodes and self._differs(n, made))
-        for call in self._listeners:
+        changed = frozenset(
+            node_name
+            for node_name, opened_node in opened.items()
+            if node_name in self._nodes and self._differs(node_name, opened_node)
+        )
+        for listener in self._listeners:
             if changed:
-                call(changed)
-        for name, made in fresh.items():
-            old = self._nodes.get(name)
-            if old is not None and name not in changed and made is not None:
-                _close(made[1])
+                listener(changed)
+        for name, opened_node in opened.items():
+            existing = self._nodes.get(name)
+            if existing is not None and name not in changed and opened_node is not None:
+                _close_namespace(opened_node[1])
                 continue
-            if old is not None:
-                _close(old.ns)
-            if made is None:
+            if existing is not None:
+                _close_namespace(existing.ns)
+            if opened_node is None:
                 self._nodes.pop(name, None)
             else:
-                address, ns, identity = made
-                index = old.index if old is not None else self._next_index()
+                address, ns, identity = opened_node
+                index = existing.index if existing is not None else self._next_index()
                 self._nodes[name] = WatchedNode(
-                    name, index, address, ns, identity, self._slot(name, address, identity)
+                    name, index, address, ns, identity, self._free_slot(name, address, identity)
                 )
         for item in described:
-            if old := self._nodes.get(str(item["name"])):
+            if existing := self._nodes.get(str(item["name"])):
                 group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
                 others = tuple(map(str, item.get("others") or ()))
                 pids = tuple(map(int, item.get("pids") or ()))
-                self._nodes[old.name] = replace(
-                    old, group=group, sandbox=sandbox, others=others, pids=pids, shared="pids" in item
+                self._nodes[existing.name] = replace(
+                    existing, group=group, sandbox=sandbox, others=others, pids=pids, shared="pids" in item
                 )
 
     def put_remote(self, addresses: Mapping[str, Sequence[str]]) -> None:
         """Replace the nodes on other hosts (name → addresses)."""
-        fresh: dict[str, WatchedNode] = {}
+        remote: dict[str, WatchedNode] = {}
         for name, (address, *others) in addresses.items():
-            slot = sum(n.address == address for n in fresh.values())
-            fresh[name] = WatchedNode(
-                name, -1 - len(fresh), address, _AWAY, (0, 0), slot, others=tuple(others)
+            slot = sum(other.address == address for other in remote.values())
+            remote[name] = WatchedNode(
+                name, -1 - len(remote), address, _NO_NAMESPACE, (0, 0), slot, others=tuple(others)
             )
-        before, self.far = self.far, fresh
-        changed = frozenset(n for n in before.keys() | fresh.keys() if before.get(n) != fresh.get(n))
-        for call in self._listeners:
+        previous, self.far = self.far, remote
+        changed = frozenset(
+            other for other in previous.keys() | remote.keys() if previous.get(other) != remote.get(other)
+        )
+        for listener in self._listeners:
             if changed:
-                call(changed)
+                listener(changed)
 
-    def _slot(self, name: str, address: str, identity: tuple[int, int]) -> int:
-        taken = {n.slot for n in self if n.name != name and (n.address, n.identity) == (address, identity)}
-        return next(i for i in range(len(taken) + 1) if i not in taken)
+    def _free_slot(self, name: str, address: str, identity: tuple[int, int]) -> int:
+        """Return the lowest slot that no other node with this address and namespace has."""
+        taken = {
+            node.slot
+            for node in self
+            if node.name != name and (node.address, node.identity) == (address, identity)
+        }
+        return next(slot for slot in range(len(taken) + 1) if slot not in taken)
 
     def _next_index(self) -> int:
-        return max((n.index for n in self._nodes.values()), default=-1) + 1
+        return max((node.index for node in self._nodes.values()), default=-1) + 1
 
-    def _differs(self, name: str, made: tuple[str, int, tuple[int, int]] | None) -> bool:
+    def _differs(self, name: str, opened_node: tuple[str, int, tuple[int, int]] | None) -> bool:
+        """Return whether the result of ``_open_node`` (None: removal) changes a node's address or namespace."""
         old = self._nodes[name]
-        return made is None or (old.address, old.identity) != (made[0], made[2])
+        return opened_node is None or (old.address, old.identity) != (opened_node[0], opened_node[2])
 
     @staticmethod
     def _open_node(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
+        """Open a node's namespace, and return its address, descriptor and identity. Raises Refused."""
         name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
         if not is_address(address):
             raise Refused(f"node {name}: {address!r} is not an IP address")
         if item.get("away"):
-            return address, _AWAY, (0, 0)
+            return address, _NO_NAMESPACE, (0, 0)
         try:
             ns = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except OSError as error:
@@ -204,10 +218,15 @@ class WatchedNodes:
 
     def describe(self) -> list[dict[str, Any]]:
         """Return all nodes in the format of ``put``, for a child process."""
-        us = os.getpid()
+        own_pid = os.getpid()
         return [
-            {"name": n.name, "address": n.address, "ns": f"/proc/{us}/fd/{n.ns}", "away": n.lacks_namespace}
-            for n in self
+            {
+                "name": node.name,
+                "address": node.address,
+                "ns": f"/proc/{own_pid}/fd/{node.ns}",
+                "away": node.lacks_namespace,
+            }
+            for node in self
         ]
 
     def __len__(self) -> int:
@@ -240,7 +259,7 @@ class WatchedNodes:
         try:
             yield
         finally:
-            enter(self._home)
+            enter(self._own_namespace_fd)
 
     def open(self, node: WatchedNode, family: int, kind: int, protocol: int = 0) -> socket.socket:
         """Create a non-blocking socket in the node's namespace."""
@@ -271,16 +290,16 @@ class WatchedNodes:
 
     def is_probe_port(self, node: WatchedNode, port: int) -> bool:
         """Return whether Seatrial's own probes use, or have used, this UDP port of a node."""
-        return port in map(node.port, _PORTS) or (node.name, port) in self._own_udp
+        return port in map(node.port, _BASE_PORTS) or (node.name, port) in self._own_udp
 
     def close(self) -> None:
         """Close all namespace descriptors."""
         for node in self:
-            _close(node.ns)
+            _close_namespace(node.ns)
         self._nodes.clear()
-        os.close(self._home)
+        os.close(self._own_namespace_fd)
 
 
-def _close(ns: int) -> None:
-    if ns != _AWAY:
+def _close_namespace(ns: int) -> None:
+    if ns != _NO_NAMESPACE:
         os.close(ns)

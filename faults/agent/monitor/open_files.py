@@ -29,6 +29,6 @@ class OpenFiles:
 
     def close_unused(self) -> None:
         """Close the files that have not been read since the previous call."""
-        for file in self._unused.values():
-            os.close(file)
+        for fd in self._unused.values():
+            os.close(fd)
         self._used, self._unused = {}, self._used

@@ -19,15 +19,15 @@ from faults.agent.monitor.node_registry import WatchedNode
 
 AUXILIARY = b"SEATRIAL_BESIDE="
 RUNNING, STOPPED, NONE = "running", "stopped", "none"
-_MAKING = f"({RUNTIME_INIT_PREFIX}".encode()
-_READ = os.O_RDONLY | os.O_CLOEXEC
-_MOST_STAT = 1024
+_RUNTIME_INIT_COMM = f"({RUNTIME_INIT_PREFIX}".encode()
+_READ_FLAGS = os.O_RDONLY | os.O_CLOEXEC
+_MAX_STAT_BYTES = 1024
 _TICKS = os.sysconf("SC_CLK_TCK")
 _SETTLED_S = 2.0
 """A younger process may still have its parent's environment."""
-_ordinary: dict[str, int] = {}
+_non_auxiliary: dict[str, int] = {}
 """Processes known not to be auxiliary (PID → start in ticks), to avoid rereading the environment."""
-_PLACED_S = 2.0
+_NAMESPACE_CACHE_S = 2.0
 """How long the namespace of an established process is cached."""
 
 
@@ -39,8 +39,8 @@ class _CachedStat(NamedTuple):
     until: float
 
 
-_kept: dict[str, _CachedStat] = {}
-_listed: dict[str, dict[int, int]] = {}
+_cached_stats: dict[str, _CachedStat] = {}
+_listed_processes: dict[str, dict[int, int]] = {}
 """Node in a shared namespace → PID → start time of its living processes."""
 
 
@@ -58,8 +58,8 @@ class ProcessSummary(NamedTuple):
         """Return the earliest start time in monotonic seconds, accurate to one tick."""
         if self.oldest is None:
             return None
-        slept = time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
-        return self.oldest / _TICKS - slept
+        suspended_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
+        return self.oldest / _TICKS - suspended_s
 
 
 _NO_PROCESSES = ProcessSummary(NONE, None)
@@ -71,65 +71,85 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     ``home`` is the inode of the monitor process's own namespace, which never identifies a node.
     """
     nodes = list(nodes)
-    inodes = {n.name: n.identity[1] for n in nodes}
-    shared = {i for i, count in collections.Counter(inodes.values()).items() if count > 1} | {home}
-    summaries = {n.identity[1]: _NO_PROCESSES for n in nodes if not n.group and n.identity[1] not in shared}
+    inodes = {node.name: node.identity[1] for node in nodes}
+    shared_inodes = {
+        namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
+    } | {home}
+    summaries = {
+        node.identity[1]: _NO_PROCESSES
+        for node in nodes
+        if not node.group and node.identity[1] not in shared_inodes
+    }
     all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if summaries else []
     now = time.monotonic()
     for name in all_pids:
         try:
-            if (kept := _kept.get(name)) is not None:
-                if now < kept.until and kept.inode in summaries:
+            if (cached := _cached_stats.get(name)) is not None:
+                if now < cached.until and cached.inode in summaries:
                     with contextlib.suppress(ProcessLookupError):  # the PID was reused
-                        stat = os.pread(kept.file, _MOST_STAT, 0)
-                        summaries[kept.inode], _ = _add_stat(summaries[kept.inode], stat)
+                        stat = os.pread(cached.file, _MAX_STAT_BYTES, 0)
+                        summaries[cached.inode], _ = _add_stat(summaries[cached.inode], stat)
                         continue
                 _close_cached(name)
             inode = os.stat(f"/proc/{name}/ns/net").st_ino
             if inode in summaries:
                 summaries[inode] = _add_process(summaries[inode], name)
-                if name in _ordinary:
-                    _kept[name] = _CachedStat(os.open(f"/proc/{name}/stat", _READ), inode, now + _PLACED_S)
+                if name in _non_auxiliary:
+                    _cached_stats[name] = _CachedStat(
+                        os.open(f"/proc/{name}/stat", _READ_FLAGS), inode, now + _NAMESPACE_CACHE_S
+                    )
         except OSError:
             continue
-    for name in _kept.keys() - set(all_pids):
+    for name in _cached_stats.keys() - set(all_pids):
         _close_cached(name)
-    if len(_ordinary) > 2 * len(all_pids) + 1000:  # most of them have ended
-        _ordinary.clear()
-    grouped = {n.name: _in_group(n) if n.group else _of_listed(n) for n in nodes if n.group or n.shared}
+    if len(_non_auxiliary) > 2 * len(all_pids) + 1000:  # most of them have ended
+        _non_auxiliary.clear()
+    by_cgroup_or_pids = {
+        node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
+        for node in nodes
+        if node.group or node.shared
+    }
     return {
-        name: summaries[i] for name, i in inodes.items() if i in summaries and name not in grouped
-    } | grouped
+        name: summaries[namespace]
+        for name, namespace in inodes.items()
+        if namespace in summaries and name not in by_cgroup_or_pids
+    } | by_cgroup_or_pids
 
 
 def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
     """Return the PIDs of each node that has any, without scanning /proc. Younger processes may be missing."""
     by_namespace: dict[int, list[int]] = {}
-    for pid, kept in _kept.items():
-        by_namespace.setdefault(kept.inode, []).append(int(pid))
+    for pid, cached in _cached_stats.items():
+        by_namespace.setdefault(cached.inode, []).append(int(pid))
     pids_by_node = {}
     for node in nodes:
         if node.group:
             pids = [pid for pid in pids_in(node.group) if pid != node.sandbox]
         else:
-            pids = list(_listed.get(node.name, ()) if node.shared else by_namespace.get(node.identity[1], ()))
+            pids = list(
+                _listed_processes.get(node.name, ())
+                if node.shared
+                else by_namespace.get(node.identity[1], ())
+            )
         if pids:
             pids_by_node[node.name] = sorted(pids)
     return pids_by_node
 
 
-def _of_listed(node: WatchedNode) -> ProcessSummary:
-    summary, before, alive = _NO_PROCESSES, _listed.get(node.name, {}), {}
-    for pid in {*before, *node.pids}:
+def _summarize_listed(node: WatchedNode) -> ProcessSummary:
+    """Summarize a node in a shared namespace: the processes that the agent has named, until they exit."""
+    summary, previous, alive = _NO_PROCESSES, _listed_processes.get(node.name, {}), {}
+    for pid in {*previous, *node.pids}:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
-            added, started = _add_stat(summary, file.read(_MOST_STAT))
-            if before.get(pid, started) == started:  # otherwise the PID was reused
-                summary, alive[pid] = added, started
-    _listed[node.name] = alive
+            updated, started = _add_stat(summary, file.read(_MAX_STAT_BYTES))
+            if previous.get(pid, started) == started:  # otherwise the PID was reused
+                summary, alive[pid] = updated, started
+    _listed_processes[node.name] = alive
     return summary
 
 
-def _in_group(node: WatchedNode) -> ProcessSummary:
+def _summarize_cgroup(node: WatchedNode) -> ProcessSummary:
+    """Summarize the processes in a node's cgroup, except a pod's sandbox."""
     summary = _NO_PROCESSES
     for pid in pids_in(node.group):
         if pid != node.sandbox:
@@ -142,9 +162,9 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     """Add a process to a summary, unless it is excluded. Raises OSError if it has exited."""
     if os.getsid(int(pid)) == os.getsid(0):
         return summary
-    fd = os.open(f"/proc/{pid}/stat", _READ)  # in half the time of a file object
+    fd = os.open(f"/proc/{pid}/stat", _READ_FLAGS)  # in half the time of a file object
     try:
-        stat = os.read(fd, _MOST_STAT)
+        stat = os.read(fd, _MAX_STAT_BYTES)
     finally:
         os.close(fd)
     updated, started = _add_stat(summary, stat)
@@ -154,24 +174,25 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
 def _add_stat(summary: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:
     """Add a ``/proc/PID/stat`` line to a summary. Also return the process's start time."""
     fields = stat[stat.rindex(b")") + 2 :].split(None, 20)
-    letter, started = fields[0], int(fields[19])
-    if letter in b"ZX" or _MAKING in stat:
+    state_letter, started = fields[0], int(fields[19])
+    # Z and X are dead processes; T and t are stopped by a signal or a tracer.
+    if state_letter in b"ZX" or _RUNTIME_INIT_COMM in stat:
         return summary, started
-    state = STOPPED if letter in b"Tt" and summary.state != RUNNING else RUNNING
+    state = STOPPED if state_letter in b"Tt" and summary.state != RUNNING else RUNNING
     return ProcessSummary(state, started if summary.oldest is None else min(started, summary.oldest)), started
 
 
 def _close_cached(pid: str) -> None:
-    os.close(_kept.pop(pid).file)
+    os.close(_cached_stats.pop(pid).file)
 
 
 def _is_auxiliary(pid: str, started: int) -> bool:
     """Return whether a process is an auxiliary program. Raises OSError if it has exited."""
-    if _ordinary.get(pid) == started:
+    if _non_auxiliary.get(pid) == started:
         return False
     with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
         if AUXILIARY in file.read(1 << 16):
             return True
     if time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS > _SETTLED_S:
-        _ordinary[pid] = started
+        _non_auxiliary[pid] = started
     return False

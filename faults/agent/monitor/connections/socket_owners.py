@@ -35,7 +35,7 @@ class Owners:
     def of(self, nodes: Iterable[WatchedNode], inodes: set[int]) -> Mapping[int, int]:
         """Return inode → node index for the sockets that belong to a node."""
         nodes = list(nodes)
-        pids = [n.pids for n in nodes]
+        pids = [watched.pids for watched in nodes]
         now = monotonic()
         if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
             self._unowned.clear()

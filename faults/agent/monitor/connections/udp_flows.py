@@ -193,18 +193,15 @@ class UdpFlows:
         if not sources or not targets or any(self._nodes.is_probe_port(*end) for end in ends):
             return None
         source, target = sources[0].name, targets[0].name
-        declared_and_used = [(self._nodes.ports_of(node.name), used) for node, used in ends]
+        end_ports = [(self._nodes.ports_of(node.name), used) for node, used in ends]
         if (
             targets[0].shared
             and self._nodes.ports_of(target)
-            and not any(
-                used_port in declared_ports.values() for declared_ports, used_port in declared_and_used
-            )
+            and not any(actual in declared.values() for declared, actual in end_ports)
         ):
             return None  # another program on the host
         peering = self._ports is None or any(
-            used_port in numbers(declared_ports, self._ports)
-            for declared_ports, used_port in declared_and_used
+            actual in numbers(declared, self._ports) for declared, actual in end_ports
         )
         if len(ends) > 2:
             if peering:

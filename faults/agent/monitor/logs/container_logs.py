@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 DOCKER_PIECE = 1 << 14
 """The size in bytes at which Docker splits long lines."""
-_MOST_LINKS = 40
+_MAX_SYMLINKS = 40
 _CRI = re.compile(rb"\d{4}-\d\d-\d\dT\S+ (stdout|stderr) ([PF])(?::\S*)? ")
 _STAMP = re.compile(r"(.{19})(\.\d+)?(Z|[+-]\d\d:\d\d)")
 _ESCAPE = re.compile(rb"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])")
@@ -72,12 +72,17 @@ def read(line: bytes) -> Entry:
         )
     if line.startswith(b'{"log":"') and b'","stream":"std' in line:
         try:
-            kept = json.loads(line)
-            text = str(kept["log"]).encode("utf-8", "replace")
+            docker_entry = json.loads(line)
+            text = str(docker_entry["log"]).encode("utf-8", "replace")
         except ValueError:
             return Entry("", line, True)
-        ends = text.endswith(b"\n") or len(text) < DOCKER_PIECE
-        return Entry(str(kept.get("stream", "")), text.rstrip(b"\n"), ends, str(kept.get("time", "")))
+        ends_line = text.endswith(b"\n") or len(text) < DOCKER_PIECE
+        return Entry(
+            str(docker_entry.get("stream", "")),
+            text.rstrip(b"\n"),
+            ends_line,
+            str(docker_entry.get("time", "")),
+        )
     return Entry("", line, True)
 
 
@@ -87,29 +92,29 @@ def resolve_symlinks(path: str) -> str:
     The kernel would resolve absolute symlinks against the agent's root. cri-dockerd links each pod's log to
     Docker's file, and hosts may link ``/var/log`` or ``/var/lib/docker`` to another disk.
     """
-    below = _ROOT.fullmatch(path)
-    if below is None:
+    match = _ROOT.fullmatch(path)
+    if match is None:
         return path
-    root, todo, done = below[1], below[2].split("/")[::-1], ""
-    links = 0
-    while todo:
-        name = todo.pop()
+    root, pending_names, resolved = match[1], match[2].split("/")[::-1], ""
+    symlink_count = 0
+    while pending_names:
+        name = pending_names.pop()
         if name in ("", "."):
             continue
         if name == "..":
-            done = os.path.dirname(done).rstrip("/")
+            resolved = os.path.dirname(resolved).rstrip("/")
             continue
         try:
-            target = os.readlink(f"{root}{done}/{name}")
+            target = os.readlink(f"{root}{resolved}/{name}")
         except OSError:
-            done += f"/{name}"
+            resolved += f"/{name}"
             continue
-        links += 1
-        if links > _MOST_LINKS:
+        symlink_count += 1
+        if symlink_count > _MAX_SYMLINKS:
             return path
-        done = "" if target.startswith("/") else done
-        todo += target.split("/")[::-1]
-    return root + done
+        resolved = "" if target.startswith("/") else resolved
+        pending_names += target.split("/")[::-1]
+    return root + resolved
 
 
 def files(path: str) -> list[str]:
@@ -119,7 +124,7 @@ def files(path: str) -> list[str]:
     folder, _, _ = path.partition("*")
     folder = folder.rpartition("/")[0]
     paths = glob(resolve_symlinks(folder) + path[len(folder) :])
-    return [resolve_symlinks(one) for one in sorted(paths, key=lambda name: (len(name), name))]
+    return [resolve_symlinks(file) for file in sorted(paths, key=lambda name: (len(name), name))]
 
 
 def size(path: str) -> int:

@@ -22,15 +22,16 @@ _MAX_CHARS = 300
 def crash_line(path: str, start: int = 0) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
     size = container_logs.size(path)
-    left, data = min(_TAIL_BYTES, size - start if 0 <= start <= size else size), b""
-    for one in reversed(container_logs.files(path)):
-        if length := min(left - len(data), container_logs.size_of(one)):
-            data = _tail(one, length) + data
+    byte_budget, data = min(_TAIL_BYTES, size - start if 0 <= start <= size else size), b""
+    for file in reversed(container_logs.files(path)):
+        if length := min(byte_budget - len(data), container_logs.size_of(file)):
+            data = _tail(file, length) + data
     entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
     return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries]), _MAX_CHARS)
 
 
 def _tail(path: str, size: int) -> bytes:
+    """Return the last ``size`` bytes of a file, or nothing if it cannot be read."""
     try:
         with open(path, "rb") as file:
             file.seek(-size, 2)
@@ -40,6 +41,7 @@ def _tail(path: str, size: int) -> bytes:
 
 
 def _last_fatal(lines: Sequence[str]) -> str:
+    """Return the last line that reports a fatal error, or an empty string."""
     for index in reversed(range(len(lines))):
         if FATAL.search(lines[index], 0, _MAX_CHARS):
             # Rust prints the position of a panic, and its message on the next line.

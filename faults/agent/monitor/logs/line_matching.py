@@ -19,7 +19,7 @@ _OVERLAP = 1 << 16
 _CUT = b"\0"
 """Marks where a long line was cut, so that ``^`` and ``$`` do not match there."""
 _SEARCH_CPU_S = 0.5
-_EXCERPT = 500
+_EXCERPT_CHARS = 500
 _LITERAL = re.compile(r"(?:[^\\.^$*+?{}\[\]|()]|\\\W)*")
 _SINGLE_LINE_ONLY = re.compile(r"\\[AZzWD]|\[\^|\(\?(?!:|P<|i\))|[*+?}]\+")
 """Constructs that make a search of many lines at once wrong (anchors, lookarounds) or slow."""
@@ -57,7 +57,9 @@ class Pattern:
         self.regex = re.compile(source)
         if not (facts or ids):  # a leading .* matches the same lines, in quadratic time
             self.regex = re.compile(_LEADING_WILDCARD.sub(r"\1", source))
-        self._any_line = None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
+        self._multiline_regex = (
+            None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
+        )
         self.literal = re.sub(r"\\(\W)", r"\1", source) if _LITERAL.fullmatch(source) else None
         self.raw = bool(re.search(r"\x1b|\\(x1b|033|u001b|r)|\\\[[\d;]+m", source, re.IGNORECASE))
         """Whether the pattern itself contains colour codes or a carriage return."""
@@ -67,14 +69,14 @@ class Pattern:
         literal = self.literal
         if literal is not None:
             return [line for line in text.split("\n") if literal in line] if literal in text else []
-        if self._any_line and not self._any_line.search(text):
+        if self._multiline_regex and not self._multiline_regex.search(text):
             return []
         return list(filter(self.regex.search, text.split("\n")))
 
     def excerpt(self, line: str) -> str:
         """Shorten a matching line. Facts keep the whole match, because the runner extracts the groups."""
-        match = self.regex.search(line) if self.facts and len(line) > _EXCERPT else None
-        return excerpt(line, _EXCERPT + (min(match.end(), _OVERLAP) if match else 0))
+        match = self.regex.search(line) if self.facts and len(line) > _EXCERPT_CHARS else None
+        return excerpt(line, _EXCERPT_CHARS + (min(match.end(), _OVERLAP) if match else 0))
 
 
 def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
@@ -121,10 +123,10 @@ def _cpu_limit() -> Iterator[None]:
         yield
         return
 
-    def expired(*_: object) -> None:
+    def on_timeout(*_: object) -> None:
         raise TimeoutError
 
-    signal.signal(signal.SIGVTALRM, expired)
+    signal.signal(signal.SIGVTALRM, on_timeout)
     signal.setitimer(signal.ITIMER_VIRTUAL, _SEARCH_CPU_S)
     try:
         yield
@@ -132,7 +134,7 @@ def _cpu_limit() -> Iterator[None]:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
 
 
-class _Partial:
+class _PartialLine:
     """A line whose end has not been read yet."""
 
     def __init__(self) -> None:
@@ -141,6 +143,7 @@ class _Partial:
         self.matched: set[str] = set()
 
     def add(self, text: bytes, written: Interval) -> Interval:
+        """Append text to the line, and return the interval in which its unsearched part was written."""
         self.text += text
         self.unsearched = Interval((self.unsearched or written).start, written.end)
         return self.unsearched
@@ -150,40 +153,43 @@ class Splitter:
     """Turns the bytes of one file into blocks of lines, without a container runtime's framing."""
 
     def __init__(self) -> None:
-        self._partial_line = _Partial()
-        self._streams: dict[str, _Partial] = {}
+        self._partial_line = _PartialLine()
+        self._streams: dict[str, _PartialLine] = {}
         """Lines that the runtime continues in a later entry."""
 
     def feed(self, data: bytes, written: Interval) -> Iterator[Block]:
         """Yield the lines that ``data`` completes."""
         if self._partial_line.text and b"\n" in data:
-            end, _, data = data.partition(b"\n")
-            first, self._partial_line = self._partial_line, _Partial()
-            complete_line = first.add(end, written)
-            yield from self._entry(first.text, complete_line, first.matched)
+            line_end, _, data = data.partition(b"\n")
+            finished, self._partial_line = self._partial_line, _PartialLine()
+            line_written = finished.add(line_end, written)
+            yield from self._feed_line(finished.text, line_written, finished.matched)
         lines, newline, rest = data.rpartition(b"\n")
         if container_logs.may_be_framed(lines):
             for line in lines.split(b"\n"):
-                yield from self._entry(line, written, set())
+                yield from self._feed_line(line, written, set())
         elif newline:
             yield Block(lines, written, set())
         if rest:
-            yield from _extend(self._partial_line, rest, written)
+            yield from _extend_partial(self._partial_line, rest, written)
 
-    def _entry(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
+    def _feed_line(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
+        """Unwrap one line of the file, and yield its text unless a later entry of the runtime continues it."""
         entry = container_logs.read(line)
         if not entry.ends:
-            yield from _extend(self._streams.setdefault(entry.stream, _Partial()), entry.text, written)
-        elif begun := self._streams.pop(entry.stream, None):
-            complete_line = begun.add(entry.text, written)
-            yield Block(begun.text, complete_line, begun.matched | matched)
+            yield from _extend_partial(
+                self._streams.setdefault(entry.stream, _PartialLine()), entry.text, written
+            )
+        elif earlier_part := self._streams.pop(entry.stream, None):
+            line_written = earlier_part.add(entry.text, written)
+            yield Block(earlier_part.text, line_written, earlier_part.matched | matched)
         else:
             yield Block(entry.text, written, matched, entry.stamp)
 
     def unsearched_since(self) -> float:
         """Return the earliest time at which an unsearched partial line may have been written."""
-        waiting = (p.unsearched for p in (self._partial_line, *self._streams.values()))
-        return min((written.start for written in waiting if written), default=float("inf"))
+        intervals = (partial.unsearched for partial in (self._partial_line, *self._streams.values()))
+        return min((written.start for written in intervals if written), default=float("inf"))
 
     def flush(self, before: float) -> Iterator[Block]:
         """Yield partial lines begun before a time: a program that dies does not finish its last line."""
@@ -197,8 +203,9 @@ class Splitter:
                 yield Block(text, written, partial.matched)
 
 
-def _extend(partial: _Partial, text: bytes, written: Interval) -> Iterator[Block]:
-    line = partial.add(text, written)
+def _extend_partial(partial: _PartialLine, text: bytes, written: Interval) -> Iterator[Block]:
+    """Append to an unfinished line. Yield it once it exceeds ``MAX_LINE``, and keep only an overlap."""
+    line_written = partial.add(text, written)
     if len(partial.text) > MAX_LINE:
-        yield Block(partial.text + _CUT, line, partial.matched, cut=True)
+        yield Block(partial.text + _CUT, line_written, partial.matched, cut=True)
         partial.text, partial.unsearched = _CUT + partial.text[-_OVERLAP:], written

@@ -49,16 +49,18 @@ def nearest(seconds: float) -> float:
 
 
 def _field_values(line: str) -> Iterator[str]:
+    """Yield the values of a JSON or logfmt line's timestamp fields, in the order of ``FIELDS``."""
     try:
         fields = json.loads(line, parse_float=str, parse_int=str)
     except (ValueError, RecursionError):
-        fields = dict(reversed(_LOGFMT.findall(line)))
+        fields = dict(reversed(_LOGFMT.findall(line)))  # reversed, so that a key's first value wins
     if isinstance(fields, dict):
-        named = {key.lower(): value for key, value in fields.items()}
-        yield from (named[key] for key in FIELDS if isinstance(named.get(key), str))
+        by_lowercase_key = {key.lower(): value for key, value in fields.items()}
+        yield from (by_lowercase_key[key] for key in FIELDS if isinstance(by_lowercase_key.get(key), str))
 
 
 def _timestamp(match: re.Match[str]) -> Timestamp:
+    """Convert a match of ``_TIME``: a time of day, a Unix time, or a Unix time in scientific notation."""
     if match["minute"]:
         whole_seconds, fraction = 60 * int(match["minute"]) + int(match["second"]), match["fraction"]
     elif match["unix"]:

@@ -41,7 +41,7 @@ class LogExcerpt:
         """Return the lines, with the greatest and least age in seconds that they can have."""
         return [
             {
-                "ages": [round(now - max(t, 0.0), 3) for t in written],
+                "ages": [round(now - max(bound, 0.0), 3) for bound in written],
                 "text": [
                     excerpt(line, _MAX_LINE_CHARS)
                     for line in strip_escapes(lines).decode(errors="replace").split("\n")

@@ -40,11 +40,11 @@ class Matches:
         self._emit, self._clock = emit, clock
         self._decimals: Counter[tuple[str, str]] = Counter()
         """The most decimals in any timestamp so far: some loggers trim zeros, and others pad with them."""
-        self._sent: Counter[tuple[str, str]] = Counter()
-        self._ids: Counter[tuple[str, str]] = Counter()
+        self._unbatched_counts: Counter[tuple[str, str]] = Counter()
+        self._id_counts: Counter[tuple[str, str]] = Counter()
         self._batches: dict[tuple[str, str], _Batch] = {}
-        self._fact_lines: Counter[tuple[str, str]] = Counter()
-        self._facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval, bool]] = {}
+        self._fact_line_counts: Counter[tuple[str, str]] = Counter()
+        self._delayed_facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval, bool]] = {}
         """The latest line beyond the limit for each combination of facts, and whether it replaced another."""
         self._gaps: dict[tuple[str, str, str | None], Interval] = {}
 
@@ -57,50 +57,59 @@ class Matches:
             self._add_facts(node, name, pattern, lines, written)
             return
         key = node, name
-        single = lines[: BURST - self._sent[key]]
-        self._sent[key] += len(single)
-        for line in single:
-            self._line(node, name, pattern.excerpt(line), written)
-        if len(lines) == len(single):
+        unbatched = lines[: BURST - self._unbatched_counts[key]]
+        self._unbatched_counts[key] += len(unbatched)
+        for line in unbatched:
+            self._emit_line(node, name, pattern.excerpt(line), written)
+        if len(lines) == len(unbatched):
             return
         if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
             self._send_batch(key)
         if key not in self._batches:
-            self._batches[key] = _Batch(pattern.excerpt(lines[len(single)]), written, written)
+            self._batches[key] = _Batch(pattern.excerpt(lines[len(unbatched)]), written, written)
         batch = self._batches[key]
         batch.first, batch.last = min(batch.first, written), max(batch.last, written)
-        batch.count += len(lines) - len(single)
+        batch.count += len(lines) - len(unbatched)
 
     def _add_facts(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
     ) -> None:
-        previous = None
+        """Report the lines in which a pattern's captured values change.
+
+        Beyond ``MAX_FACT_LINES``, only the latest line for each combination of captured groups is kept.
+        """
+        last_values = None
         for match in filter(None, map(pattern.regex.search, lines)):
-            if match.groups() == previous:
+            if match.groups() == last_values:
                 continue
-            previous = match.groups()
-            if self._fact_lines[node, name] < MAX_FACT_LINES:
-                self._fact_lines[node, name] += 1
-                self._line(node, name, pattern.excerpt(match.string), written)
+            last_values = match.groups()
+            if self._fact_line_counts[node, name] < MAX_FACT_LINES:
+                self._fact_line_counts[node, name] += 1
+                self._emit_line(node, name, pattern.excerpt(match.string), written)
                 continue
-            groups = node, name, tuple(group is None for group in previous)
-            skipped = self._facts.pop(groups, None) is not None  # keep the order of writing
-            self._facts[groups] = pattern.excerpt(match.string), written, skipped
+            key = node, name, tuple(group is None for group in last_values)
+            skipped = self._delayed_facts.pop(key, None) is not None  # keep the order of writing
+            self._delayed_facts[key] = pattern.excerpt(match.string), written, skipped
 
     def _add_ids(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
     ) -> None:
-        ids: dict[str, tuple[str, int]] = {}
+        """Report the message IDs that a pattern captures, or a gap if they are too many or too long."""
+        ids: dict[str, tuple[str, int]] = {}  # ID → its first line, and its position there
         for match in (match for line in lines for match in pattern.regex.finditer(line) if match[1]):
             ids.setdefault(match[1], (match.string, match.start(1)))
-        self._ids[node, name] += len(ids)
-        if self._ids[node, name] > MAX_IDS or any(len(message_id) > MAX_ID_LENGTH for message_id in ids):
+        self._id_counts[node, name] += len(ids)
+        if self._id_counts[node, name] > MAX_IDS or any(
+            len(message_id) > MAX_ID_LENGTH for message_id in ids
+        ):
             self.gap(node, written, "flood", name)
         elif ids:
-            stamps = self._stamps((node, name), ids.values(), written.end)
-            self._line(node, name, "", written, ids=list(ids), **stamps)
+            stamps = self._timestamp_fields((node, name), ids.values(), written.end)
+            self._emit_line(node, name, "", written, ids=list(ids), **stamps)
 
-    def _stamps(self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float) -> dict[str, Any]:
+    def _timestamp_fields(
+        self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float
+    ) -> dict[str, Any]:
         """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``."""
         stamps = [timestamp_of(line, position) for line, position in lines]
         self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in stamps if stamp)])
@@ -118,21 +127,24 @@ class Matches:
 
     def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
         """Record that lines may have been missed, for one pattern or for all."""
-        known = self._gaps.get((node, cause, pattern), written)
-        self._gaps[node, cause, pattern] = Interval(min(known[0], written[0]), max(known[1], written[1]))
+        previous = self._gaps.get((node, cause, pattern), written)
+        self._gaps[node, cause, pattern] = Interval(
+            min(previous.start, written.start), max(previous.end, written.end)
+        )
 
     def flush_facts(self) -> None:
         """Send the latest line of a flood for each combination of facts that its lines provide."""
-        for (node, name, _), (text, written, skipped) in self._facts.items():
-            self._line(node, name, text, written, skipped=skipped)
-        self._facts.clear()
+        for (node, name, _), (text, written, skipped) in self._delayed_facts.items():
+            self._emit_line(node, name, text, written, skipped=skipped)
+        self._delayed_facts.clear()
 
     def flush(self) -> None:
         """Send all log events that rate limiting has delayed."""
         self.flush_facts()
-        self._ids.clear()
-        self._fact_lines.clear()
-        self._sent -= Counter(self._sent.keys() - self._batches.keys())
+        self._id_counts.clear()
+        self._fact_line_counts.clear()
+        # A node and pattern without a pending batch regains one line of its burst allowance.
+        self._unbatched_counts -= Counter(self._unbatched_counts.keys() - self._batches.keys())
         for key in list(self._batches):
             self._send_batch(key)
         for (node, cause, pattern), (start, end) in self._gaps.items():
@@ -141,11 +153,14 @@ class Matches:
         self._gaps.clear()
 
     def _send_batch(self, key: tuple[str, str]) -> None:
+        """Emit one event for the batched lines of a (node, pattern), with their count and time range."""
         batch = self._batches.pop(key)
         first, last = batch.first, batch.last
         widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
-        self._line(key[0], key[1], batch.text, Interval(first.start, last.end), count=batch.count, **widths)
+        self._emit_line(
+            key[0], key[1], batch.text, Interval(first.start, last.end), count=batch.count, **widths
+        )
 
-    def _line(self, node: str, name: str, text: str, written: Interval, **batch: object) -> None:
-        when = {"from": written.start, "at": written.end}
-        self._emit({"event": "line", **when, "node": node, "pattern": name, "text": text, **batch})
+    def _emit_line(self, node: str, name: str, text: str, written: Interval, **extra_fields: object) -> None:
+        times = {"from": written.start, "at": written.end}
+        self._emit({"event": "line", **times, "node": node, "pattern": name, "text": text, **extra_fields})

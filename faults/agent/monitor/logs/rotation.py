@@ -39,6 +39,7 @@ def _identity(status: os.stat_result) -> tuple[int, int]:
 
 
 def _version(status: os.stat_result) -> tuple[int, int, int]:
+    """Return a value that changes whenever a file is replaced or written."""
     return status.st_ino, status.st_size, status.st_mtime_ns
 
 
@@ -55,18 +56,22 @@ class _File:
         self.rewind()
 
     def rewind(self) -> None:
+        """Return to the start of the file, and forget what was polled and read."""
         self.offset = self.size = 0
         self.head = self.tail = b""
         """The first bytes of the file, and the bytes before ``offset``."""
         self.marks: deque[tuple[int, Interval]] = deque()
+        """The unread parts: the offset at which each ends, and when it was written."""
         self.splitter = Splitter()
 
     def skip(self) -> None:
+        """Skip the existing content, but keep its first and last bytes to detect a truncation."""
         self.offset = self.size = self.status.st_size
         length = min(self.offset, _FINGERPRINT)
         self.head, self.tail = os.pread(self.fd, length, 0), os.pread(self.fd, length, self.offset - length)
 
     def mark(self, written: Interval) -> None:
+        """Record that the bytes added since the last poll were written in this interval."""
         if self.status.st_size > self.size:
             if len(self.marks) >= _MAX_MARKS:
                 written = Interval(self.marks.pop()[1].start, written.end)
@@ -74,6 +79,7 @@ class _File:
             self.marks.append((self.size, written))
 
     def is_renamed(self) -> bool:
+        """Return whether ``path`` no longer leads to this file."""
         try:
             return _identity(os.stat(self.path)) != _identity(self.status)
         except OSError:
@@ -81,20 +87,23 @@ class _File:
 
     def continues(self, other: _File) -> bool:
         """Check that this file has the bytes already read from ``other``, as far as it is long enough."""
-        parts = ((other.head, 0), (other.tail, other.offset - len(other.tail)))
-        return all(part.startswith(os.pread(self.fd, len(part), at)) for part, at in parts)
+        fingerprints = ((other.head, 0), (other.tail, other.offset - len(other.tail)))
+        return all(
+            expected.startswith(os.pread(self.fd, len(expected), offset)) for expected, offset in fingerprints
+        )
 
     def read(self) -> tuple[bytes, Interval] | None:
         """Read the next chunk; return None if the file was truncated since the last poll."""
-        size, written = self.marks[0]
-        known = len(self.tail)
-        data = os.pread(self.fd, known + min(_CHUNK, size - self.offset), self.offset - known)
-        if len(data) <= known or not data.startswith(self.tail):
+        part_end, written = self.marks[0]
+        # Reread the bytes before the offset: if they have changed, the file was truncated and has regrown.
+        overlap = len(self.tail)
+        data = os.pread(self.fd, overlap + min(_CHUNK, part_end - self.offset), self.offset - overlap)
+        if len(data) <= overlap or not data.startswith(self.tail):
             return None
-        self.tail, data = data[-_FINGERPRINT:], data[known:]
+        self.tail, data = data[-_FINGERPRINT:], data[overlap:]
         self.head += data[: _FINGERPRINT - len(self.head)]
         self.offset += len(data)
-        if self.offset == size:
+        if self.offset == part_end:
             self.marks.popleft()
         return data, written
 
@@ -103,17 +112,17 @@ class NodeLog:
     """All files of one node. ``reserved``: the paths of all nodes, which are never rotated copies."""
 
     def __init__(self, clock: Callable[[], float], lost: Lost, reserved: Container[str]) -> None:
-        self._clock, self._lost, self._reserved = clock, lost, reserved
+        self._clock, self._report_loss, self._reserved = clock, lost, reserved
         self.path = ""
         self.found = False
         """Whether a file at ``path`` has been opened."""
         self.bytes_read = 0
-        self._polled = self._listed = clock()
+        self._polled_at = self._listed_at = clock()
         self._files: list[_File] = []
-        self._current: dict[str, tuple[int, int]] = {}
+        self._current_files: dict[str, tuple[int, int]] = {}
         self._accounted: dict[str, set[tuple[int, int, int]]] = {}
         """Path → versions of its rotated files that need no reading."""
-        self._orphans: list[Block] = []
+        self._orphaned_lines: list[Block] = []
 
     def move(self, path: str, existing: str) -> None:
         """Follow the log at another path.
@@ -121,8 +130,8 @@ class NodeLog:
         Its existing content is skipped (``end``), has no write time (``undated``), or counts as written now.
         """
         self.path, self.found = path, False
-        self._current, self._accounted = {}, {}
-        began = self._clock()
+        self._current_files, self._accounted = {}, {}
+        started_at = self._clock()
         for name in container_logs.files(path) if path else ():
             self._new_siblings(name)
             with contextlib.suppress(OSError):
@@ -130,72 +139,77 @@ class NodeLog:
                 if file and existing == "end":
                     file.skip()
                 elif file:
-                    file.mark(Interval(0.0 if existing == "undated" else began, self._clock()))
+                    file.mark(Interval(0.0 if existing == "undated" else started_at, self._clock()))
 
     def poll(self) -> None:
         """Record the size of every file, and detect rotation."""
-        began = self._clock()
+        started_at = self._clock()
         for file in list(self._files):
             try:
                 self._poll(file)
             except OSError:
                 self._fail(file)
         names = container_logs.files(self.path) if self.path else []
-        self._current = {name: self._current[name] for name in names if name in self._current}
+        self._current_files = {
+            name: self._current_files[name] for name in names if name in self._current_files
+        }
         with contextlib.suppress(OSError):  # a file that cannot be opened holds back ``read_until``
             for name in names:
                 if not any(_is_rotated(name, other) for other in names):
                     self._discover(name)
-            self._listed = began
-        self._polled = began
+            self._listed_at = started_at
+        self._polled_at = started_at
         if len(self._files) > 1:
-            self._retire()
+            self._close_idle_rotated()
 
     def _poll(self, file: _File) -> None:
-        before, file.status = file.status, os.fstat(file.fd)
-        settled, file.settled = file.settled, _version(before) == _version(file.status)
+        """Record a file's new size, after handling any truncation since the last poll."""
+        previous_status, file.status = file.status, os.fstat(file.fd)
+        was_settled, file.settled = file.settled, _version(previous_status) == _version(file.status)
         if file.settled:
             return
-        written = Interval(self._polled, self._clock())
+        written = Interval(self._polled_at, self._clock())
         truncated = file.status.st_size < file.size or not file.continues(file)
         # An empty file that was modified has been written and emptied, unless a truncation is just ending.
-        self._recover(file, written, truncated=truncated or (settled and file.status.st_size == 0))
+        self._recover(file, written, truncated=truncated or (was_settled and file.status.st_size == 0))
         file.mark(written)
 
     def _recover(self, file: _File, written: Interval, *, truncated: bool) -> None:
         """Handle copytruncate: continue in the copy, and read the original from its start."""
-        copy = self._copy_of(file, truncated=truncated)
+        copy = self._find_copy(file, truncated=truncated)
         if copy is None and not truncated:
             return
-        unread = Interval(file.marks[0][1].start if file.marks else written.start, written.end)
+        unread_interval = Interval(file.marks[0][1].start if file.marks else written.start, written.end)
         if copy is None:
-            self._orphans += file.splitter.flush(_NEVER)
-            self._lost(unread, "truncated")
+            self._orphaned_lines += file.splitter.flush(_NEVER)
+            self._report_loss(unread_interval, "truncated")
         else:
-            size = copy.status.st_size
-            recent = (
+            copy_size = copy.status.st_size
+            is_recent = (
                 time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
                 <= written.end - written.start + _COPY_AGE_S
             )
-            complete = recent and (not file.marks or size >= file.size)
-            self._lost(unread, "copied" if complete else "truncated")
-            self._take_over(file, copy, written)
+            is_complete = is_recent and (not file.marks or copy_size >= file.size)
+            self._report_loss(unread_interval, "copied" if is_complete else "truncated")
+            self._continue_in_copy(file, copy, written)
         file.rewind()
 
-    def _take_over(self, file: _File, copy: _File, written: Interval) -> None:
+    def _continue_in_copy(self, file: _File, copy: _File, written: Interval) -> None:
+        """Move the read position and the unread parts of a truncated file to its rotated copy."""
         copy.offset = copy.size = file.offset
         copy.tail, copy.splitter = file.tail, file.splitter
-        for size, when in (*file.marks, (copy.status.st_size, written)):
-            if min(size, copy.status.st_size) > copy.size:
-                copy.size = min(size, copy.status.st_size)
-                copy.marks.append((copy.size, when))
+        for part_end, part_written in (*file.marks, (copy.status.st_size, written)):
+            if min(part_end, copy.status.st_size) > copy.size:
+                copy.size = min(part_end, copy.status.st_size)
+                copy.marks.append((copy.size, part_written))
         self._accounted[file.path].add(_version(copy.status))
         copy.path = ""  # closed once it is read: the next rotation may overwrite it
         self._files.insert(self._files.index(file), copy)
-        if any(s.st_mtime_ns >= copy.status.st_mtime_ns for _, s in self._new_siblings(file.path)):
-            self._lost(written, "truncated")  # rotated more than once between two polls
+        if any(status.st_mtime_ns >= copy.status.st_mtime_ns for _, status in self._new_siblings(file.path)):
+            self._report_loss(written, "truncated")  # rotated more than once between two polls
 
-    def _copy_of(self, file: _File, *, truncated: bool) -> _File | None:
+    def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
+        """Open the rotated copy that holds what was read from ``file``, or return None."""
         for name, _ in () if file.is_renamed() else self._new_siblings(file.path):
             try:
                 copy = _File(name)
@@ -209,22 +223,23 @@ class NodeLog:
         return None
 
     def _discover(self, name: str) -> None:
+        """Open the file at ``name`` if it is new, and any files rotated away from that name meanwhile."""
         with contextlib.suppress(FileNotFoundError):
-            if self._current.get(name) == _identity(os.stat(name)):
+            if self._current_files.get(name) == _identity(os.stat(name)):
                 return
             # The siblings are files that were created and renamed between two polls.
             for path in (*(sibling for sibling, _ in self._new_siblings(name)), name):
                 if file := self._open(path):
                     file.path = name
-                    file.mark(Interval(self._listed, self._clock()))
+                    file.mark(Interval(self._listed_at, self._clock()))
 
     def _open(self, name: str) -> _File | None:
         """Open a regular file, unless it is already open under any name."""
         if not stat.S_ISREG(os.stat(name).st_mode):
             return None
         file = _File(name)
-        self.found, self._current[name] = True, _identity(file.status)
-        if any(_identity(other.status) == self._current[name] for other in self._files):
+        self.found, self._current_files[name] = True, _identity(file.status)
+        if any(_identity(other.status) == self._current_files[name] for other in self._files):
             os.close(file.fd)
             return None
         self._files.append(file)
@@ -234,29 +249,42 @@ class NodeLog:
         """List the rotated files of a path that appeared since it was first seen, oldest first."""
         siblings = [(name, status) for name, status in _siblings(path) if name not in self._reserved]
         versions = {_version(status) for _, status in siblings}
-        known = self._accounted[path] = self._accounted.get(path, versions) & versions
+        accounted = self._accounted[path] = self._accounted.get(path, versions) & versions
         open_files = {_identity(file.status) for file in self._files if file.path}
-        new = [(n, s) for n, s in siblings if _version(s) not in known and _identity(s) not in open_files]
+        new = [
+            (sibling_name, sibling_status)
+            for sibling_name, sibling_status in siblings
+            if _version(sibling_status) not in accounted and _identity(sibling_status) not in open_files
+        ]
         return sorted(new, key=lambda sibling: sibling[1].st_mtime_ns)
 
-    def _retire(self) -> None:
-        current = set(self._current.values())
-        rotated = [f for f in self._files if not f.marks and _identity(f.status) not in current]
-        for newer, file in enumerate(sorted(rotated, key=lambda f: -f.grew)):
-            deleted = file.status.st_nlink == 0 and self._polled - file.grew > _IDLE_S
+    def _close_idle_rotated(self) -> None:
+        """Close fully read rotated files that are deleted and idle, or beyond the ``_KEPT_FILES`` newest."""
+        current = set(self._current_files.values())
+        rotated = [
+            candidate
+            for candidate in self._files
+            if not candidate.marks and _identity(candidate.status) not in current
+        ]
+        for newer_count, file in enumerate(sorted(rotated, key=lambda candidate: -candidate.grew)):
+            deleted = file.status.st_nlink == 0 and self._polled_at - file.grew > _IDLE_S
             # Until the node writes to the new file, it may still have the deleted one open.
-            if newer >= _KEPT_FILES or (deleted and any(f.grew > file.grew for f in self._files)):
+            if newer_count >= _KEPT_FILES or (
+                deleted and any(candidate.grew > file.grew for candidate in self._files)
+            ):
                 self._close(file)
 
     def _close(self, file: _File) -> None:
-        self._orphans += file.splitter.flush(_NEVER)
+        """Close a file, keeping its unfinished last lines to be searched later."""
+        self._orphaned_lines += file.splitter.flush(_NEVER)
         self._accounted.get(file.path, set()).add(_version(file.status))
         self._files.remove(file)
         os.close(file.fd)
 
     def _fail(self, file: _File) -> None:
-        self._lost(Interval(self.read_until(), self._clock()), "unreadable")
-        self.found = self.found and _identity(file.status) not in self._current.values()
+        """Report a file as unreadable, and close it."""
+        self._report_loss(Interval(self.read_until(), self._clock()), "unreadable")
+        self.found = self.found and _identity(file.status) not in self._current_files.values()
         self._close(file)
 
     @property
@@ -266,39 +294,46 @@ class NodeLog:
 
     def read(self) -> Iterator[Block]:
         """Yield the lines of the oldest unread chunk."""
-        file = min((f for f in self._files if f.marks), key=lambda f: f.marks[0][1].start, default=None)
+        file = min(
+            (candidate for candidate in self._files if candidate.marks),
+            key=lambda candidate: candidate.marks[0][1].start,
+            default=None,
+        )
         if file is None:
             return
         try:
             chunk = file.read()
             if chunk is None:
                 file.status = os.fstat(file.fd)
-                written = Interval(self._polled, self._clock())
+                written = Interval(self._polled_at, self._clock())
                 self._recover(file, written, truncated=True)
                 file.mark(written)
                 return
         except OSError:
             self._fail(file)
             return
-        self.bytes_read += len(chunk[0])
+        data, chunk_written = chunk
+        self.bytes_read += len(data)
         # A writer without O_APPEND leaves a hole after a truncation.
-        yield from file.splitter.feed(chunk[0].lstrip(b"\0"), chunk[1])
+        yield from file.splitter.feed(data.lstrip(b"\0"), chunk_written)
 
     def flush(self, before: float) -> Iterator[Block]:
         """Yield unfinished last lines: those begun before a time, and those of closed files."""
-        for file in [f for f in self._files if not f.marks]:
+        for file in [candidate for candidate in self._files if not candidate.marks]:
             if file.path:
                 yield from file.splitter.flush(before)
             else:
                 self._close(file)
-        orphans, self._orphans = self._orphans, []
+        orphans, self._orphaned_lines = self._orphaned_lines, []
         yield from orphans
 
     def read_until(self) -> float:
         """Return the time before which everything written has been searched."""
         unread = (file.marks[0][1].start for file in self._files if file.marks)
         partial = (file.splitter.unsearched_since() for file in self._files)
-        return min([self._listed, *unread, *partial, *(block.written.start for block in self._orphans)])
+        return min(
+            [self._listed_at, *unread, *partial, *(block.written.start for block in self._orphaned_lines)]
+        )
 
     def close(self) -> None:
         """Close all files."""
@@ -307,6 +342,7 @@ class NodeLog:
 
 
 def _is_rotated(name: str, original: str) -> bool:
+    """Return whether ``name`` is ``original`` with a rotation suffix, such as ``.1`` or ``.old``."""
     return name.startswith(original) and bool(_ROTATED.fullmatch(name, len(original)))
 
 
@@ -314,9 +350,10 @@ def _siblings(path: str) -> Iterator[tuple[str, os.stat_result]]:
     """Yield the regular files that are named like rotated versions of a path, such as ``node.log.1``."""
     try:
         folder, base = os.path.split(os.path.realpath(path) if os.path.islink(path) else path)
-        names = _listing(folder or ".", os.stat(folder or ".").st_mtime_ns)
+        names = _list_folder(folder or ".", os.stat(folder or ".").st_mtime_ns)
     except OSError:
         return
+    # The names are sorted, so those with the prefix form one slice.
     for name in names[bisect_left(names, base) : bisect_left(names, base + "~")]:
         if _is_rotated(name, base):
             with contextlib.suppress(OSError):
@@ -326,6 +363,6 @@ def _siblings(path: str) -> Iterator[tuple[str, os.stat_result]]:
 
 
 @lru_cache(maxsize=64)
-def _listing(folder: str, modified_ns: int) -> list[str]:
+def _list_folder(folder: str, modified_ns: int) -> list[str]:
     """List a directory once per modification: a thousand logs may share it."""
     return sorted(os.listdir(folder))

@@ -66,19 +66,19 @@ class Tail:
                 log.poll()
         if self._logs and not self._running:
             self._running = True
-            self._loop.task(self._work(), lambda _: None, self._failed)
+            self._loop.task(self._follow_logs(), lambda _: None, self._on_failure)
         return [node for node in paths if not self._logs[node].found]
 
     def excerpts(self, now: float) -> dict[str, list[dict[str, Any]]]:
         """Return the kept lines of each node, with their ages at the time ``now``."""
-        return {node: kept.entries(now) for node, kept in self._excerpts.items()}
+        return {node: excerpt.entries(now) for node, excerpt in self._excerpts.items()}
 
     def close(self) -> None:
         """Stop following the nodes' log files."""
         while self._logs:
             self._logs.popitem()[1].close()
 
-    def _failed(self, error: Exception) -> None:
+    def _on_failure(self, error: Exception) -> None:
         self._running = False
         self.close()  # a chunk may be lost, so no more coverage must be reported
         self._emit({"event": "problem", "at": self._clock(), "text": f"logs are no longer followed: {error}"})
@@ -98,34 +98,39 @@ class Tail:
         self._report(at)
         return min([at, *(log.read_until() for log in self._logs.values() if log.has_backlog)])
 
-    def _work(self) -> Task[None]:
-        reported = float("-inf")
+    def _follow_logs(self) -> Task[None]:
+        """Poll and search all logs periodically, and report the progress every ``REPORT_S``."""
+        reported_at = float("-inf")
         while self._logs:
-            at = self._clock()
-            due = at + min(max(POLL_S, _POLL_PER_LOG_S * len(self._logs)), SLOWEST_POLL_S)
+            round_start = self._clock()
+            next_round_at = round_start + min(max(POLL_S, _POLL_PER_LOG_S * len(self._logs)), SLOWEST_POLL_S)
             for node in list(self._logs):
                 if node in self._logs:
                     self._logs[node].poll()
                 yield from self._yield_if_due()
-            yield from self._read(at, due)
+            yield from self._read(round_start, next_round_at)
             self._matches.flush_facts()
-            if at - reported >= REPORT_S:
-                reported = at
-                self._report(at)
-            yield due
+            if round_start - reported_at >= REPORT_S:
+                reported_at = round_start
+                self._report(round_start)
+            yield next_round_at
         self._running = False
 
-    def _read(self, until: float, deadline: float) -> Task[None]:
+    def _read(self, written_until: float, deadline: float) -> Task[None]:
         """Read one chunk of each log in turn, so that a busy log does not hold up the others."""
-        waiting = list(self._logs.items())
-        while waiting:
-            for node, log in waiting:
+        unread_logs = list(self._logs.items())
+        while unread_logs:
+            for node, log in unread_logs:
                 self._search(node, log.read())
                 self._search(node, log.flush(self._clock() - UNENDED_S))
                 yield from self._yield_if_due()
             if self._clock() >= deadline:
                 return
-            waiting = [(node, log) for node, log in waiting if log.has_backlog and log.read_until() <= until]
+            unread_logs = [
+                (node, log)
+                for node, log in unread_logs
+                if log.has_backlog and log.read_until() <= written_until
+            ]
 
     def _yield_if_due(self) -> Task[None]:
         if self._clock() >= self._slice_ends:
@@ -133,6 +138,7 @@ class Tail:
             self._slice_ends = self._clock() + _SLICE_S
 
     def _search(self, node: str, blocks: Iterable[Block]) -> None:
+        """Match the patterns against a node's lines, and add the lines to its excerpt."""
         for block in blocks:
             if node in self._excerpts:
                 self._excerpts[node].add(block.text, self._write_time(block))
@@ -144,26 +150,27 @@ class Tail:
 
     def _write_time(self, block: Block) -> Interval:
         """Prefer the container runtime's timestamp, if it is plausible."""
-        wall = container_logs.parse_timestamp(block.stamp)
-        if wall is not None:
-            at = wall - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()
-            if block.written.start - _STAMP_AGE_S <= at <= block.written.end:
-                return Interval(at, at)
+        wall_time = container_logs.parse_timestamp(block.stamp)
+        if wall_time is not None:
+            monotonic_time = wall_time - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()
+            if block.written.start - _STAMP_AGE_S <= monotonic_time <= block.written.end:
+                return Interval(monotonic_time, monotonic_time)
         return block.written
 
     def _report(self, at: float) -> None:
+        """Drop the logs that are no longer followed, send delayed matches, and emit ``log_read``."""
         for node, log in list(self._logs.items()):
             if not log.path and not log.has_backlog:
                 self._logs.pop(node).close()
                 self._search(node, log.flush(at))
         self._matches.flush()
-        with_matches = {node: log for node, log in self._logs.items() if log.found}
-        lags = {node: round(at - log.read_until(), 6) for node, log in with_matches.items()}
+        opened_logs = {node: log for node, log in self._logs.items() if log.found}
+        lags = {node: round(at - log.read_until(), 6) for node, log in opened_logs.items()}
         self._emit(
             {
                 "event": "log_read",
                 "at": at,
-                "nodes": {node: log.bytes_read for node, log in with_matches.items()},
+                "nodes": {node: log.bytes_read for node, log in opened_logs.items()},
                 "behind": {node: lag for node, lag in lags.items() if lag > 0},
                 "absent": [node for node, log in self._logs.items() if log.path and not log.found],
             }

@@ -16,8 +16,8 @@ from faults.agent.monitor.event_loop import SLICE_S, Task
 from faults.agent.monitor.logs import container_logs
 
 _BLOCK = 1 << 20
-_END = 1 << 14
-_LAST = 300
+_TAIL_BYTES = 1 << 14
+_MAX_LINE_CHARS = 300
 """The maximum characters to report of a log's last line."""
 
 
@@ -28,33 +28,36 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
     ``last`` is the last line.
     """
     paths = container_logs.files(path)
-    sizes = [container_logs.size_of(one) for one in paths]
+    sizes = [container_logs.size_of(file_path) for file_path in paths]
     start = start if start <= sum(sizes) else 0
-    until, before = monotonic() + SLICE_S, 0
-    for one, size in zip(paths, sizes):
-        start = max(start, before) if before + size > start else start
-        for lines, ended in _blocks(one, start - before) if before + size > start else ():
-            if _has(lines, text):
-                return {"found": True, "read": start, "last": _last(paths)}
-            start += len(lines) if ended else 0
-            if monotonic() >= until:
+    # Offsets count through all the files, as if they were concatenated.
+    slice_end, file_start = monotonic() + SLICE_S, 0
+    for file_path, size in zip(paths, sizes):
+        start = max(start, file_start) if file_start + size > start else start
+        for lines, is_terminated in (
+            _blocks(file_path, start - file_start) if file_start + size > start else ()
+        ):
+            if _contains(lines, text):
+                return {"found": True, "read": start, "last": _last_line(paths)}
+            start += len(lines) if is_terminated else 0
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
-        before += size
-    return {"found": False, "read": start, "last": _last(paths)}
+                slice_end = monotonic() + SLICE_S
+        file_start += size
+    return {"found": False, "read": start, "last": _last_line(paths)}
 
 
-def _last(paths: Sequence[str]) -> str:
+def _last_line(paths: Sequence[str]) -> str:
     """Return the last line of the last non-empty file."""
-    for one in reversed(paths):
+    for file_path in reversed(paths):
         try:
-            with open(one, "rb") as file:
-                file.seek(max(0, container_logs.size_of(one) - _END))
-                line = file.read(_END).rstrip().rpartition(b"\n")[2]
+            with open(file_path, "rb") as file:
+                file.seek(max(0, container_logs.size_of(file_path) - _TAIL_BYTES))
+                line = file.read(_TAIL_BYTES).rstrip().rpartition(b"\n")[2]
         except OSError:
             continue
         if line:
-            return excerpt(container_logs.read(line).text.decode(errors="replace").strip(), _LAST)
+            return excerpt(container_logs.read(line).text.decode(errors="replace").strip(), _MAX_LINE_CHARS)
     return ""
 
 
@@ -68,25 +71,26 @@ def _blocks(path: str, start: int) -> Iterator[tuple[bytes, bool]]:
         file.seek(start)
         rest = b""
         while block := file.read(_BLOCK):
-            lines, end, rest = (rest + block).rpartition(b"\n")
-            if end:
-                yield lines + end, True
+            lines, newline, rest = (rest + block).rpartition(b"\n")
+            if newline:
+                yield lines + newline, True
         if rest:
             yield rest, False
 
 
-def _has(lines: bytes, text: str) -> bool:
+def _contains(lines: bytes, text: str) -> bool:
     """Return whether any of these lines contains the text."""
     plain = text.encode()
-    for written in dict.fromkeys((plain, *_in_json(text))):
-        offset = lines.find(written)
+    for encoding in dict.fromkeys((plain, *_json_encodings(text))):
+        offset = lines.find(encoding)
         while offset >= 0:
-            begin = lines.rfind(b"\n", 0, offset) + 1
-            end = lines.find(b"\n", offset)
-            end = len(lines) if end < 0 else end
-            if plain in container_logs.read(lines[begin:end]).text:
+            line_start = lines.rfind(b"\n", 0, offset) + 1
+            line_end = lines.find(b"\n", offset)
+            line_end = len(lines) if line_end < 0 else line_end
+            if plain in container_logs.read(lines[line_start:line_end]).text:
                 return True
-            offset = lines.find(written, end)
+            offset = lines.find(encoding, line_end)
+    # The text may also be interrupted by colour codes.
     if b"\x1b" not in lines and b"\\u001b" not in lines:
         return False
     return any(
@@ -94,10 +98,10 @@ def _has(lines: bytes, text: str) -> bool:
     )
 
 
-def _in_json(text: str) -> Iterator[bytes]:
+def _json_encodings(text: str) -> Iterator[bytes]:
     """Yield a text's JSON encodings, without and with the Go HTML escaping that Docker uses."""
-    written = json.dumps(text, ensure_ascii=False)[1:-1]
-    yield written.encode()
-    for sign in "<>&":
-        written = written.replace(sign, f"\\u{ord(sign):04x}")
-    yield written.encode()
+    encoded = json.dumps(text, ensure_ascii=False)[1:-1]
+    yield encoded.encode()
+    for character in "<>&":
+        encoded = encoded.replace(character, f"\\u{ord(character):04x}")
+    yield encoded.encode()

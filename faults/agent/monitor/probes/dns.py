@@ -22,12 +22,12 @@ from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.reply import Refused
 
 PORT = 53
-_HEAD = struct.Struct(">HHHHHH")
-_RECURSE = 0x0100
-_ANSWER = 0x8000
+_HEADER = struct.Struct(">HHHHHH")
+_FLAG_RECURSION = 0x0100
+_FLAG_RESPONSE = 0x8000
 _A_IN = b"\0\1\0\1"
 _TRIES = 3
-_MOST = 64
+_MAX_HOSTS = 64
 _CODES = {
     0: "ok",
     1: "format error",
@@ -54,11 +54,11 @@ def resolve(
     ``done`` receives ``{host: {"answered", "why"}}``. Raises Refused.
     """
     encoded = {host: _encode_name(host) for host in dict.fromkeys(hosts)}
-    if not 1 <= len(encoded) <= _MOST:
-        raise Refused(f"resolve: between 1 and {_MOST} hosts can be queried at once")
+    if not 1 <= len(encoded) <= _MAX_HOSTS:
+        raise Refused(f"resolve: between 1 and {_MAX_HOSTS} hosts can be queried at once")
     outcomes: dict[str, Outcome] = {}
 
-    def settled(host: str, outcome: Outcome) -> None:
+    def record_outcome(host: str, outcome: Outcome) -> None:
         outcomes[host] = outcome
         if len(outcomes) == len(encoded):
             if temp_server is not None:
@@ -70,7 +70,9 @@ def resolve(
     queries: list[_DnsQuery] = []
     try:
         for host, name in encoded.items():
-            queries.append(_DnsQuery(loop, nodes, node, address, name, lambda o, h=host: settled(h, o)))  # type: ignore[misc]
+            queries.append(
+                _DnsQuery(loop, nodes, node, address, name, lambda o, h=host: record_outcome(h, o))
+            )  # type: ignore[misc]
     except BaseException:
         for query in queries:
             query.close()
@@ -99,15 +101,18 @@ class _Server:
                 f"node {node.name}: cannot start a DNS server on its loopback interface: {error.strerror}",
                 "failed",
             ) from None
-        loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._answer())
+        loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._respond())
 
-    def _answer(self) -> None:
+    def _respond(self) -> None:
+        """Reply to one query by repeating its question, without records."""
         with contextlib.suppress(OSError):  # the client retries
             data, client = self._sock.recvfrom(4096)
-            if len(data) > _HEAD.size:
-                query_id, *_ = _HEAD.unpack_from(data)
+            if len(data) > _HEADER.size:
+                query_id, *_ = _HEADER.unpack_from(data)
                 self._sock.sendto(
-                    _HEAD.pack(query_id, _ANSWER | _RECURSE, 1, 0, 0, 0) + data[_HEAD.size :], client
+                    _HEADER.pack(query_id, _FLAG_RESPONSE | _FLAG_RECURSION, 1, 0, 0, 0)
+                    + data[_HEADER.size :],
+                    client,
                 )
 
     def close(self) -> None:
@@ -128,9 +133,9 @@ class _DnsQuery:
         name: bytes,
         done: Callable[[Outcome], None],
     ) -> None:
-        self._loop, self._to, self._done = loop, to, done
+        self._loop, self._server, self._done = loop, to, done
         family = socket.AF_INET6 if ":" in to[0] else socket.AF_INET
-        self._number = int.from_bytes(os.urandom(2), "big")
+        self._query_id = int.from_bytes(os.urandom(2), "big")
         self._question = name + _A_IN
         self._timers: list[MonitorTimer] = []
         self._failure = "timeout"
@@ -143,23 +148,25 @@ class _DnsQuery:
         """Send the query with retries, for at most ``timeout`` seconds."""
         now = monotonic()
         with contextlib.suppress(OSError):  # the send will report the failure
-            self._sock.connect(self._to)  # to receive ICMP port-unreachable errors
-        self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._ready())
+            self._sock.connect(self._server)  # to receive ICMP port-unreachable errors
+        self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._on_readable())
         self._timers = [
             *(self._loop.at(now + timeout * i / _TRIES, self._send) for i in range(_TRIES)),
             self._loop.at(now + timeout, lambda: self._end(False, self._failure)),
         ]
 
     def _send(self) -> None:
-        head = _HEAD.pack(self._number, _RECURSE, 1, 0, 0, 0)
+        """Send the query once. An error is remembered as the reason to report at the timeout."""
+        header = _HEADER.pack(self._query_id, _FLAG_RECURSION, 1, 0, 0, 0)
         try:
-            self._sock.send(head + self._question)
+            self._sock.send(header + self._question)
         except ConnectionRefusedError:
             self._failure = "no DNS server is listening"
         except OSError:
             self._failure = "unreachable"
 
-    def _ready(self) -> None:
+    def _on_readable(self) -> None:
+        """Read a datagram, and finish if it is the response to this query."""
         try:
             data = self._sock.recv(4096)
         except ConnectionRefusedError:
@@ -167,11 +174,12 @@ class _DnsQuery:
             return
         except OSError:
             return
-        if len(data) < _HEAD.size:
+        if len(data) < _HEADER.size:
             return
-        number, flags, *_ = _HEAD.unpack_from(data)
-        if number != self._number or not flags & _ANSWER:
+        query_id, flags, *_ = _HEADER.unpack_from(data)
+        if query_id != self._query_id or not flags & _FLAG_RESPONSE:
             return
+        # The low four bits of the flags are the response code.
         self._end(True, _CODES.get(flags & 15, f"code {flags & 15}"))
 
     def _end(self, answered: bool, why: str) -> None:

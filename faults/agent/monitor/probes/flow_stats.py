@@ -11,8 +11,8 @@ from typing import Any
 HEAD = struct.Struct(">8sIId")
 """The header: measurement ID, pair index, sequence number, send time in seconds."""
 _COPIES = 3  # header copies, so that a corrupted packet can still be identified
-_STEP = HEAD.size + 4
-LEAST = _COPIES * _STEP
+_COPY_BYTES = HEAD.size + 4
+LEAST = _COPIES * _COPY_BYTES
 """The smallest packet, in bytes."""
 _SKIPPED = 0.4  # initial fraction of a packet train to ignore: the token bucket may still be full
 _QUANTILES = {"min": 0.0, "median": 0.5, "p90": 0.9, "max": 1.0}
@@ -35,7 +35,10 @@ class Flow:
     offered: float | None = None
 
     def record_arrival(self, data: bytes, head: bytes, number: int, sent: float, now: float) -> None:
-        """Record the arrival of a packet of the steady stream."""
+        """Record the arrival of a packet of the steady stream.
+
+        ``head`` is its verified header, ``number`` its sequence number, and ``sent`` its send time.
+        """
         self.came[number] = self.came.get(number, 0) + 1
         if self.came[number] == 1:
             self.order.append(number)
@@ -44,18 +47,27 @@ class Flow:
 
     def statistics(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
         """Return the statistics for the reply, ignoring delays read during ``stalls`` (from, to)."""
-        believed = sorted(d for at, d in self.delays if not any(a <= at <= b for a, b in stalls))
-        late = len(believed) < len(self.delays) / 2
+        reliable_delays = sorted(
+            delay
+            for at, delay in self.delays
+            if not any(stall_start <= at <= stall_end for stall_start, stall_end in stalls)
+        )
+        mostly_stalled = len(reliable_delays) < len(self.delays) / 2
         return {
             "sent": self.sent,
             "received": len(self.came),
             "duplicated": sum(copies > 1 for copies in self.came.values()),
             "reordered": self._count_reordered(),
             "corrupted": self.corrupted,
-            "delay_s": {k: None if late else _rounded(quantile(believed, q)) for k, q in _QUANTILES.items()},
+            "delay_s": {
+                name: None if mostly_stalled else _rounded(quantile(reliable_delays, fraction))
+                for name, fraction in _QUANTILES.items()
+            },
             "rate_bit_s": _throughput(self.train),
             "offered_bit_s": None if self.offered is None else round(self.offered),
-            "doubt": "this machine was too busy to read the probe packets in time" if late else None,
+            "doubt": "this machine was too busy to read the probe packets in time"
+            if mostly_stalled
+            else None,
         }
 
     def _count_reordered(self) -> int:
@@ -74,10 +86,10 @@ def packet(head: bytes, size: int) -> bytes:
 
 def parse_header(data: bytes) -> bytes | None:
     """Return the first header copy with a valid CRC, or None if there is none."""
-    for start in range(0, LEAST, _STEP):
-        head, check = data[start : start + HEAD.size], data[start + HEAD.size : start + _STEP]
-        if len(check) == 4 and zlib.crc32(head) == int.from_bytes(check, "big"):
-            return head
+    for start in range(0, LEAST, _COPY_BYTES):
+        header, crc = data[start : start + HEAD.size], data[start + HEAD.size : start + _COPY_BYTES]
+        if len(crc) == 4 and zlib.crc32(header) == int.from_bytes(crc, "big"):
+            return header
     return None
 
 
@@ -91,10 +103,10 @@ def _throughput(train: list[tuple[float, int]]) -> int | None:
     if not train:
         return None
     since = train[0][0] + _SKIPPED * (train[-1][0] - train[0][0])
-    kept = [(at, size) for at, size in train if at >= since]
-    if len(kept) < 5 or kept[-1][0] <= kept[0][0]:
+    counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= since]
+    if len(counted) < 5 or counted[-1][0] <= counted[0][0]:
         return None
-    return round(8 * sum(size for _, size in kept[1:]) / (kept[-1][0] - kept[0][0]))
+    return round(8 * sum(size for _, size in counted[1:]) / (counted[-1][0] - counted[0][0]))
 
 
 def _rounded(value: float | None) -> float | None:

@@ -89,14 +89,18 @@ class Pair:
         return beat
 
     def expect(self, own: float, period: float) -> None:
-        """Add the heartbeats that a remote sender should have sent by now."""
+        """Add the heartbeats that a remote sender should have sent by now.
+
+        ``own`` is the current time, excluding the monitor process's stalls.
+        """
         while self.due <= own:
             self.waiting.append(Heartbeat(self.next_sent, self.due, self.cut))
             self.sequence += 1
-            self._next(self.due, self.next_sent, period)
+            self._expect_next(self.due, self.next_sent, period)
 
-    def _next(self, own: float, sent: float | None, period: float) -> None:
-        self.due, self.next_sent = own + period, None if sent is None else sent + period
+    def _expect_next(self, own_time: float, sent_at: float | None, period: float) -> None:
+        """Set when the next remote heartbeat is due: one period later, in own time and on the sender's clock."""
+        self.due, self.next_sent = own_time + period, None if sent_at is None else sent_at + period
 
     def arrive(self, number: int) -> None:
         """Record the arrival of a heartbeat sent from this host."""
@@ -105,7 +109,10 @@ class Pair:
             self.waiting[offset].arrived = True
 
     def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
-        """Record the arrival of a remote heartbeat and resynchronise the expected schedule."""
+        """Record the arrival of a remote heartbeat and resynchronise the expected schedule.
+
+        ``sent`` is its send time on the sender's clock, and ``own`` the local time, excluding stalls.
+        """
         if sent == self.latest:
             return  # a copy that took another path
         self.latest = sent
@@ -115,26 +122,29 @@ class Pair:
         if self.next_sent is None or offset < 0:  # the first arrival, or the sender stalled
             self.first, offset = number, 0
             self.waiting.clear()
-        newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
+        is_newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
         while len(self.waiting) <= offset:
             self.waiting.append(Heartbeat(sent - (offset - len(self.waiting)) * period, own))
         self.waiting[offset].arrived, self.waiting[offset].sent = True, sent
-        if newest:
+        if is_newest:
             while len(self.waiting) > offset + 1:
                 self.waiting.pop()
             self.sequence = number + 1
-            self._next(own, sent, period)
+            self._expect_next(own, sent, period)
 
     def judge(self, own: float, look: Callable[[], None]) -> Iterator[tuple[bool, float | None]]:
         """Yield each reachability change as (reachable, send time of the first affected heartbeat).
 
         ``look`` is called for each overdue heartbeat, and may mark pending heartbeats as uncertain.
+
+        ``own`` is the current time, excluding stalls. A pair becomes unreachable after ``row`` consecutive
+        losses, or after one loss that a fault explains.
         """
-        due = own - LOST_AFTER_S - self.slack + _EARLY_S
+        overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
         while self.waiting:
             beat = self.waiting[0]
             if not beat.arrived:
-                if beat.own > due:
+                if beat.own > overdue_before:
                     return
                 look()
             self.waiting.popleft()

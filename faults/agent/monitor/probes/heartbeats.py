@@ -71,26 +71,26 @@ class Heartbeats:
         self, loop: MonitorLoop, nodes: WatchedNodes, emit: Callable[[dict[str, Any]], None]
     ) -> None:
         self._loop, self._nodes, self._emit = loop, nodes, emit
-        self._ends: dict[_Key, _Endpoint] = {}
+        self._endpoints: dict[_Key, _Endpoint] = {}
         self._pairs: list[Pair] = []
         self._cut: set[tuple[Any, ...]] = set()
-        self._needed = 0  # endpoint count; ``_index`` derives this and the next four fields
+        self._endpoint_count = 0  # endpoint count; ``_rebuild_indexes`` derives this and the next four fields
         self._receivers: list[tuple[_Key, socket.socket]] = []
         self._by_key: dict[int, Pair] = {}
-        self._sent: list[Pair] = []
-        self._judged: list[Pair] = []
+        self._sending_pairs: list[Pair] = []
+        self._receiving_pairs: list[Pair] = []
         self._stale = False
-        """Whether a node's namespace or address has changed since the last ``_index``."""
-        self._steady = 0.0
+        """Whether a node's namespace or address has changed since the last ``_rebuild_indexes``."""
+        self._steady_since = 0.0
         """The time since which all heartbeats were sent on schedule."""
         self._reported_at = 0.0
         self._period = 0.05
         self.is_slow = False
-        self._due = 0.0
+        self._next_tick_at = 0.0
         self._timer: MonitorTimer | None = None
-        self._own_s = 0.0
-        self._last = 0.0
-        nodes.on_change(self._replaced)
+        self._own_time_s = 0.0
+        self._last_tick_at = 0.0
+        nodes.on_change(self._on_nodes_changed)
 
     def watch(
         self,
@@ -108,39 +108,39 @@ class Heartbeats:
         are unavailable; nothing changes in either case.
         """
         node_pairs = list(dict.fromkeys(pairs))
-        by_port = list(dict.fromkeys(ports))
+        port_pairs = list(dict.fromkeys(ports))
         if not 1 <= hz <= 100:
             raise Refused("the heartbeat rate 'hz' must be between 1 and 100")
-        for a, b, *_ in (*node_pairs, *by_port):
+        for a, b, *_ in (*node_pairs, *port_pairs):
             if a == b:
                 raise Refused(f"a pair needs two nodes, not {a} twice")
         mark = os.urandom(8).hex() if mark is None else mark
         watched = [Pair(mark, a, b, patience.of(a, b)) for a, b in node_pairs]
         watched += [
             Pair(mark, a, b, patience.of(a, b), probe)
-            for a, b, p in by_port
-            for probe in self._port_probes(a, b, p)
+            for a, b, port in port_pairs
+            for probe in self._port_probes(a, b, port)
         ]
         for pair in watched:
             pair.route = (routes or {}).get((pair.a, pair.b))
         needed = self._local_endpoints(watched)
         opened: dict[_Key, _Endpoint] = {}
         try:
-            for key in needed - self._ends.keys():
-                if end := self._open_endpoint(key):
-                    opened[key] = end
+            for key in needed - self._endpoints.keys():
+                if endpoint := self._open_endpoint(key):
+                    opened[key] = endpoint
         except (Refused, OSError):
-            for end in opened.values():
-                end.sock.close()
+            for endpoint in opened.values():
+                endpoint.sock.close()
             raise
-        self._ends.update(opened)
-        for key in self._ends.keys() - needed:
-            self._ends.pop(key).sock.close()
+        self._endpoints.update(opened)
+        for key in self._endpoints.keys() - needed:
+            self._endpoints.pop(key).sock.close()
         self._pairs = watched
         self.expect_silence(self._cut)
         self._period, self.is_slow = 1 / hz, False
-        self._rearm()
-        return len(node_pairs) + len(by_port)
+        self._restart_timer()
+        return len(node_pairs) + len(port_pairs)
 
     def expect_silence(self, cut: Iterable[Iterable[Any]]) -> None:
         """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
@@ -156,7 +156,7 @@ class Heartbeats:
         """
         was_slow, self.is_slow = self.is_slow, slow and not self._nodes.far
         if was_slow and not self.is_slow:
-            self._rearm()
+            self._restart_timer()
 
     def close(self) -> None:
         """Stop all heartbeats."""
@@ -165,11 +165,17 @@ class Heartbeats:
     def _port_probes(self, a: str, b: str, port: Port) -> list[PortProbe]:
         """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
         directions = [
-            to for name, to in ((b, True), (a, False)) if number_of(self._nodes.ports_of(name), port)
+            is_destination
+            for name, is_destination in ((b, True), (a, False))
+            if number_of(self._nodes.ports_of(name), port)
         ]
         if not directions:
             raise Refused(f"neither {a} nor {b} has a port {port!r}")
-        return [PortProbe(port, protocol, to) for protocol in (TCP, UDP) for to in directions]
+        return [
+            PortProbe(port, protocol, is_destination)
+            for protocol in (TCP, UDP)
+            for is_destination in directions
+        ]
 
     def _paths(self, pair: Pair) -> list[Path]:
         """Return the paths of a local sender's crafted packets.
@@ -185,7 +191,9 @@ class Heartbeats:
         if route and route.protocol == probe.protocol:
             blocked = number_of(self._nodes.ports_of(pair.b), probe.port)
             return [
-                p for p in route.paths(self._nodes, sender, src_port) if (p.to_port == blocked) == probe.to
+                path
+                for path in route.paths(self._nodes, sender, src_port)
+                if (path.to_port == blocked) == probe.to
             ]
         return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
@@ -205,125 +213,141 @@ class Heartbeats:
 
     def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
         """Return the endpoints needed on this host."""
-        return {(n, p.protocol) for p in pairs for n in (p.a, p.b) if n not in self._nodes.far}
+        return {
+            (name, pair.protocol)
+            for pair in pairs
+            for name in (pair.a, pair.b)
+            if name not in self._nodes.far
+        }
 
-    def _rearm(self) -> None:
+    def _restart_timer(self) -> None:
+        """Rebuild the indexes, and restart the ticks at once if any pair is watched."""
         if self._timer is not None:
             self._timer.cancel()
-        self._index()
+        self._rebuild_indexes()
         if self._pairs:
-            self._due = self._last = self._steady = monotonic()
-            self._timer = self._loop.at(self._due, self._tick)
+            self._next_tick_at = self._last_tick_at = self._steady_since = monotonic()
+            self._timer = self._loop.at(self._next_tick_at, self._tick)
 
-    def _replaced(self, names: frozenset[str]) -> None:
+    def _on_nodes_changed(self, names: frozenset[str]) -> None:
         """Close the sockets of replaced namespaces. The next tick reopens them."""
         self._stale = True
-        for key in [key for key in self._ends if key[0] in names]:
-            self._ends.pop(key).sock.close()
+        for key in [key for key in self._endpoints if key[0] in names]:
+            self._endpoints.pop(key).sock.close()
         for pair in self._pairs:
             if pair.a in names or pair.b in names:
                 pair.forget()
 
     def _reopen(self) -> None:
-        for key in self._local_endpoints(self._pairs) - self._ends.keys():
+        """Open the missing sockets. Stop watching the pairs whose socket fails, and report that."""
+        for key in self._local_endpoints(self._pairs) - self._endpoints.keys():
             try:
-                if end := self._open_endpoint(key):
-                    self._ends[key] = end
+                if endpoint := self._open_endpoint(key):
+                    self._endpoints[key] = endpoint
             except (Refused, OSError) as error:
-                affected = [p for p in self._pairs if key in ((p.a, p.protocol), (p.b, p.protocol))]
-                self._pairs = [p for p in self._pairs if p not in affected]
+                affected = [
+                    pair for pair in self._pairs if key in ((pair.a, pair.protocol), (pair.b, pair.protocol))
+                ]
+                self._pairs = [pair for pair in self._pairs if pair not in affected]
                 self._emit({"event": "problem", "at": monotonic(), "text": f"heartbeats: {error}"})
-        self._index()
+        self._rebuild_indexes()
 
-    def _index(self) -> None:
+    def _rebuild_indexes(self) -> None:
+        """Recompute each pair's destination and paths, and the lookup tables that a tick uses."""
         remote = self._nodes.far
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
             if pair.protocol and pair.a not in remote:
                 pair.paths = self._paths(pair)
-            pair.due = max(pair.due, self._own_s)
+            pair.due = max(pair.due, self._own_time_s)
         self._stale = False
-        self._needed = len(self._local_endpoints(self._pairs))
-        self._by_key = {p.key: p for p in self._pairs}
-        self._sent = [p for p in self._pairs if p.a not in remote]
-        self._judged = [p for p in self._pairs if p.b not in remote]
-        receivers = dict.fromkeys((p.b, p.protocol) for p in self._judged)
-        self._receivers = [(key, self._ends[key].sock) for key in receivers if key in self._ends]
+        self._endpoint_count = len(self._local_endpoints(self._pairs))
+        self._by_key = {watched.key: watched for watched in self._pairs}
+        self._sending_pairs = [watched for watched in self._pairs if watched.a not in remote]
+        self._receiving_pairs = [watched for watched in self._pairs if watched.b not in remote]
+        receivers = dict.fromkeys((watched.b, watched.protocol) for watched in self._receiving_pairs)
+        self._receivers = [(key, self._endpoints[key].sock) for key in receivers if key in self._endpoints]
 
     def _tick(self) -> None:
+        """Send one heartbeat for each pair, evaluate the arrivals, and schedule the next tick."""
         now = monotonic()
         # Any gap beyond two periods is a stall and does not count as own time.
-        self._own_s += min(now - self._last, 2 * self._period)
-        if now - self._last > LOST_AFTER_S:
-            self._steady = now
-        if now - self._last > BLIND_S:
-            self._emit({"event": "blind", "at": now, "from": self._last, "to": now})
-        self._last = now
-        if self._stale or len(self._ends) < self._needed:
+        self._own_time_s += min(now - self._last_tick_at, 2 * self._period)
+        if now - self._last_tick_at > LOST_AFTER_S:
+            self._steady_since = now
+        if now - self._last_tick_at > BLIND_S:
+            self._emit({"event": "blind", "at": now, "from": self._last_tick_at, "to": now})
+        self._last_tick_at = now
+        if self._stale or len(self._endpoints) < self._endpoint_count:
             self._reopen()
-        for pair in self._sent:
+        for pair in self._sending_pairs:
             self._send(pair)
         self._drain()
-        for pair in self._judged:
+        for pair in self._receiving_pairs:
             self._judge(pair)
-        if len(self._judged) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
+        if len(self._receiving_pairs) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
             self._reported_at = now
-            self._emit({"event": "sending", "at": now, "from": self._steady})
-        self._due += self._period
-        if self._due < now:  # late by a period or more: skip the missed ticks
-            self._due = now + self._period
-        if self.is_slow and not any(pair.waiting for pair in self._judged):
-            self._due = now + SLOW_PERIOD_S
-            self._last = self._due - self._period  # the pause is no stall
-        self._timer = self._loop.at(self._due, self._tick)
+            self._emit({"event": "sending", "at": now, "from": self._steady_since})
+        self._next_tick_at += self._period
+        if self._next_tick_at < now:  # late by a period or more: skip the missed ticks
+            self._next_tick_at = now + self._period
+        if self.is_slow and not any(pair.waiting for pair in self._receiving_pairs):
+            self._next_tick_at = now + SLOW_PERIOD_S
+            self._last_tick_at = self._next_tick_at - self._period  # the pause is no stall
+        self._timer = self._loop.at(self._next_tick_at, self._tick)
 
     def _send(self, pair: Pair) -> None:
-        at, number = monotonic(), pair.sequence
-        beat = pair.sent(at, self._own_s)
-        end = self._ends.get((pair.a, pair.protocol))
-        data = _BEAT.pack(pair.key, number, at)
+        """Send a pair's next heartbeat, over each of its paths if it is a crafted packet."""
+        sent_at, sequence = monotonic(), pair.sequence
+        beat = pair.sent(sent_at, self._own_time_s)
+        endpoint = self._endpoints.get((pair.a, pair.protocol))
+        data = _BEAT.pack(pair.key, sequence, sent_at)
         for path in pair.paths if pair.protocol else (None,):
             try:
-                if end and path:
-                    path.send(end.sock, data)
-                elif end:
-                    end.sock.sendto(data, pair.destination)
+                if endpoint and path:
+                    path.send(endpoint.sock, data)
+                elif endpoint:
+                    endpoint.sock.sendto(data, pair.destination)
             except OSError as error:  # counts as loss, unless local overload caused it
                 if error.errno in OURS:
-                    beat.doubt, self._steady = True, at
+                    beat.doubt, self._steady_since = True, sent_at
         if pair.b in self._nodes.far:
-            pair.forget()
+            pair.forget()  # the receiver's host evaluates it
 
     def _drain(self) -> None:
+        """Read the queued heartbeats from every receiver's socket, and record their arrival."""
         by_key, remote = self._by_key, self._nodes.far
         for (name, protocol), sock in self._receivers:
             for packet in queued_packets(sock):
                 data = port_packets.probe_payload(protocol, sock.family, packet) if protocol else packet
                 if len(data) != _BEAT.size:
                     continue
-                key, number, sent = _BEAT.unpack(data)
+                key, sequence, sent_at = _BEAT.unpack(data)
                 pair = by_key.get(key)
                 if pair is None or pair.b != name:
                     continue  # the intended receiver is gone, and another node has its address
                 if pair.a in remote:
-                    pair.arrive_remote(number, sent, self._own_s, self._period)
+                    pair.arrive_remote(sequence, sent_at, self._own_time_s, self._period)
                 else:
-                    pair.arrive(number)
+                    pair.arrive(sequence)
 
     def _judge(self, pair: Pair) -> None:
+        """Evaluate a pair's pending heartbeats, and emit an event for each change of reachability."""
         if pair.a in self._nodes.far:
-            pair.expect(self._own_s, self._period)
-        for through, since in pair.judge(self._own_s, partial(self._check_drops, (pair.b, pair.protocol))):
-            self._emit({**pair.event_fields(), "at": monotonic(), "through": through, "since": since})
+            pair.expect(self._own_time_s, self._period)
+        for reachable, since in pair.judge(
+            self._own_time_s, partial(self._check_drops, (pair.b, pair.protocol))
+        ):
+            self._emit({**pair.event_fields(), "at": monotonic(), "through": reachable, "since": since})
 
     def _check_drops(self, receiver: _Key) -> None:
         """Mark pending heartbeats as uncertain if the receiver's buffer overflowed."""
-        end = self._ends.get(receiver)
-        if end is None:
+        endpoint = self._endpoints.get(receiver)
+        if endpoint is None:
             return
-        drops = dropped(end.sock)
-        if drops != end.drops:
-            end.drops = drops
+        drops = dropped(endpoint.sock)
+        if drops != endpoint.drops:
+            endpoint.drops = drops
             for pair in self._pairs:
                 if (pair.b, pair.protocol) == receiver:
                     for beat in pair.waiting:

@@ -31,20 +31,20 @@ from faults.agent.reply import Refused
 WAIT_S = 1.0
 MAX_PAIRS = 64
 MAX_COUNT = 20_000
-_USUAL = 1000  # bytes; large, so that corruption usually hits the payload
-_IP_UDP = {socket.AF_INET: 28, socket.AF_INET6: 48}
+_DEFAULT_PAYLOAD_BYTES = 1000  # bytes; large, so that corruption usually hits the payload
+_HEADER_BYTES = {socket.AF_INET: 28, socket.AF_INET6: 48}
 _BUFFER = 4 << 20
 _TICK_S = 0.02
 _STALL_S = 0.02
 """A longer wake-up lag is a stall, and invalidates the delays read during it."""
-_SHARE = 0.5  # maximum fraction of the bandwidth limit that the steady stream uses
-_OVER = 1.5  # a train's offered rate, as a multiple of the limit
-_LEAST_PASSES = 0.25  # lowest delivery ratio for which a train compensates by sending faster
+_STREAM_FRACTION = 0.5  # maximum fraction of the bandwidth limit that the steady stream uses
+_OVERLOAD_FACTOR = 1.5  # a train's offered rate, as a multiple of the limit
+_MIN_DELIVERY_RATIO = 0.25  # lowest delivery ratio for which a train compensates by sending faster
 _TRAIN_S = (0.75, 3.0)
 _TRAIN_PACKETS = 40
 _SILENT_S = 0.25  # idle time after which a train is considered complete
-_TOGETHER = 60e6  # total bit/s of concurrent trains
-_FASTEST = 300e6  # maximum bit/s of one train
+_MAX_TOTAL_BIT_S = 60e6  # total bit/s of concurrent trains
+_MAX_TRAIN_BIT_S = 300e6  # maximum bit/s of one train
 _NO_CHECK = 11  # SO_NO_CHECK
 _NO_CHECK6 = (101, 102)  # UDP_NO_CHECK6_TX, UDP_NO_CHECK6_RX
 
@@ -94,7 +94,7 @@ class Measurer:
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self._loop, self._nodes = loop, nodes
         self._running: set[_Measurement] = set()
-        nodes.on_change(self._replaced)
+        nodes.on_change(self._on_nodes_changed)
 
     def measure(
         self,
@@ -103,71 +103,73 @@ class Measurer:
         failed: Callable[[Exception], Any],
     ) -> None:
         """Measure, then call ``done`` with the reply, or ``failed``. Raises Refused if set-up fails."""
-        one = _Measurement(self._loop, self._nodes, wanted)
-        self._running.add(one)
+        measurement = _Measurement(self._loop, self._nodes, wanted)
+        self._running.add(measurement)
 
-        def ended(call: Callable[[Any], Any]) -> Callable[[Any], None]:
-            def resume(value: Any) -> None:
-                self._running.discard(one)
-                one.close()
-                call(value)
+        def after_cleanup(callback: Callable[[Any], Any]) -> Callable[[Any], None]:
+            def finish(value: Any) -> None:
+                self._running.discard(measurement)
+                measurement.close()
+                callback(value)
 
-            return resume
+            return finish
 
-        self._loop.task(one.task(), ended(done), ended(failed))
+        self._loop.task(measurement.task(), after_cleanup(done), after_cleanup(failed))
 
     def close(self) -> None:
         """End all measurements."""
-        for one in self._running:
-            one.close()
+        for measurement in self._running:
+            measurement.close()
         self._running.clear()
 
-    def _replaced(self, names: frozenset[str]) -> None:
-        for one in self._running:
-            if names & one.names:
-                one.broken = True
+    def _on_nodes_changed(self, names: frozenset[str]) -> None:
+        """Mark the measurements that involve these nodes as broken, which makes them fail."""
+        for measurement in self._running:
+            if names & measurement.names:
+                measurement.broken = True
 
 
 class _Measurement:
     """A running measurement."""
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, request: MeasurementRequest) -> None:
-        self._loop, self._wanted = loop, request
+        self._loop, self._request = loop, request
         self.names = {n for pair in request.pairs for n in pair}
         self.broken = False
         self._flows = [Flow(i, a, b) for i, (a, b) in enumerate(request.pairs)]
-        self._steady, self._trains = os.urandom(8), os.urandom(8)  # IDs for the packet headers
-        self._late: list[float] = []
+        self._stream_id, self._train_id = os.urandom(8), os.urandom(8)  # IDs for the packet headers
+        self._send_lags: list[float] = []
         self._stalls: list[tuple[float, float]] = []
         self._socks: dict[str, socket.socket] = {}
         self._overhead = 28
-        self._size = _USUAL
+        self._size = _DEFAULT_PAYLOAD_BYTES
         try:
             for name in sorted(self.names):
                 self._socks[name] = self._open(nodes, name)
         except BaseException:
             self.close()
             raise
-        self._to = {name: sock.getsockname() for name, sock in self._socks.items()}
-        self._drops = {name: dropped(sock) for name, sock in self._socks.items()}
+        self._addresses = {name: sock.getsockname() for name, sock in self._socks.items()}
+        self._initial_drops = {name: dropped(sock) for name, sock in self._socks.items()}
 
     def _open(self, nodes: WatchedNodes, name: str) -> socket.socket:
+        """Open a node's UDP socket, without checksums and with large buffers, and start receiving on it."""
         node = nodes.get(name)
         sock = nodes.udp(node, 0, "a measurement")
-        self._overhead = max(self._overhead, _IP_UDP[node.family])
+        self._overhead = max(self._overhead, _HEADER_BYTES[node.family])
         if node.family == socket.AF_INET6:
             for option in _NO_CHECK6:
                 sock.setsockopt(socket.IPPROTO_UDP, option, 1)
         else:
             sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
-        for force, plain in (
+        for privileged_option, ordinary_option in (
             (33, socket.SO_RCVBUF),
             (32, socket.SO_SNDBUF),
         ):  # SO_RCVBUFFORCE, SO_SNDBUFFORCE
             try:
-                sock.setsockopt(socket.SOL_SOCKET, force, _BUFFER)
+                sock.setsockopt(socket.SOL_SOCKET, privileged_option, _BUFFER)
             except OSError:
-                sock.setsockopt(socket.SOL_SOCKET, plain, _BUFFER)
+                sock.setsockopt(socket.SOL_SOCKET, ordinary_option, _BUFFER)
         self._loop.watch(sock.fileno(), select.EPOLLIN, lambda _: self._drain(name))
         return sock
 
@@ -182,23 +184,25 @@ class _Measurement:
 
     def task(self) -> Task[dict[str, Any]]:
         """Send the packets, wait for late arrivals and return the statistics."""
-        began = monotonic()
-        yield from self._stream()
-        until = monotonic()
-        yield from self._await(until + self._wanted.wait_s, self._has_arrived)
-        if self._wanted.rate is not None:
-            for batch in self._batches(self._wanted.rate):
-                yield from self._train(batch, self._wanted.rate)
-                until = monotonic()
-                yield from self._await(until + self._wanted.wait_s, partial(_is_over, batch))
+        started_at = monotonic()
+        yield from self._send_stream()
+        last_sent_at = monotonic()
+        yield from self._wait_for_packets(last_sent_at + self._request.wait_s, self._all_arrived)
+        if self._request.rate is not None:
+            for batch in self._batches(self._request.rate):
+                yield from self._send_trains(batch, self._request.rate)
+                last_sent_at = monotonic()
+                yield from self._wait_for_packets(
+                    last_sent_at + self._request.wait_s, partial(_trains_finished, batch)
+                )
         return {
-            "at": round(began, 6),
-            "until": round(until, 6),
-            "late_s": round(quantile(sorted(self._late), 0.9) or 0.0, 6),
-            "pairs": {f"{f.a} {f.b}": self._statistics(f) for f in self._flows},
+            "at": round(started_at, 6),
+            "until": round(last_sent_at, 6),
+            "late_s": round(quantile(sorted(self._send_lags), 0.9) or 0.0, 6),
+            "pairs": {f"{flow.a} {flow.b}": self._statistics(flow) for flow in self._flows},
         }
 
-    def _stream(self) -> Task[None]:
+    def _send_stream(self) -> Task[None]:
         """Send the steady stream, with each packet at a random time within its slot."""
         count, duration_s = self._limit_stream()
         start = monotonic() + 0.002
@@ -214,7 +218,7 @@ class _Measurement:
             slice_end = monotonic() + SLICE_S
             while position < len(schedule) and schedule[position][0] <= (now := monotonic()):
                 due, index, number = schedule[position]
-                self._late.append(now - due)
+                self._send_lags.append(now - due)
                 self._send(self._flows[index], number)
                 position += 1
                 if now > slice_end:
@@ -224,27 +228,28 @@ class _Measurement:
 
     def _limit_stream(self) -> tuple[int, float]:
         """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
-        count, duration_s, rate = self._wanted.count, self._wanted.over_s, self._wanted.rate
+        count, duration_s, rate = self._request.count, self._request.over_s, self._request.rate
         if rate is not None:
-            budget_bytes = rate * _SHARE * duration_s / 8  # bytes
-            self._size = int(max(LEAST, min(_USUAL, budget_bytes / count - self._overhead)))
+            budget_bytes = rate * _STREAM_FRACTION * duration_s / 8
+            self._size = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, budget_bytes / count - self._overhead)))
             count = max(1, min(count, int(budget_bytes / (self._size + self._overhead))))
         return count, duration_s
 
-    def _send(self, flow: Flow, number: int) -> None:
-        head = HEAD.pack(self._steady, flow.index, number, monotonic())
+    def _send(self, flow: Flow, sequence: int) -> None:
+        """Send one packet of the steady stream. Count it as unsent if local overload prevents that."""
+        header = HEAD.pack(self._stream_id, flow.index, sequence, monotonic())
         try:
-            self._socks[flow.a].sendto(packet(head, self._size), self._to[flow.b])
+            self._socks[flow.a].sendto(packet(header, self._size), self._addresses[flow.b])
         except OSError as error:
             if error.errno in OURS:
                 flow.unsent += 1
                 return
         flow.sent += 1  # other send errors count as packet loss
 
-    def _has_arrived(self, now: float) -> bool:
-        return all(len(f.came) >= f.sent for f in self._flows)
+    def _all_arrived(self, now: float) -> bool:
+        return all(len(flow.came) >= flow.sent for flow in self._flows)
 
-    def _await(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
+    def _wait_for_packets(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
         """Wait for packets in flight, extending the deadline by any stalls."""
         while (now := monotonic()) < deadline and not is_done(now):
             wake_at = min(now + _TICK_S, deadline)
@@ -264,78 +269,91 @@ class _Measurement:
     # -- trains
 
     def _batches(self, rate: float) -> list[list[Flow]]:
-        size = max(1, int(_TOGETHER / (rate * _OVER)))
+        """Split the flows into batches whose trains together stay within ``_MAX_TOTAL_BIT_S``."""
+        size = max(1, int(_MAX_TOTAL_BIT_S / (rate * _OVERLOAD_FACTOR)))
         return [self._flows[i : i + size] for i in range(0, len(self._flows), size)]
 
-    def _train(self, flows: list[Flow], rate: float) -> Task[None]:
-        payload = _train_size(rate) - self._overhead
-        bits = 8 * (payload + self._overhead)
-        duration_s = min(max(_TRAIN_S[0], _TRAIN_PACKETS * bits / rate), _TRAIN_S[1])
-        delivery_ratio = min(len(f.came) / f.sent if f.sent else 0.0 for f in flows)
-        packets_per_s = min(_OVER * rate / max(delivery_ratio, _LEAST_PASSES), _FASTEST) / bits
-        data = {f.index: HEAD.pack(self._trains, f.index, 0, 0.0).ljust(payload, b"\0") for f in flows}
-        sent = dict.fromkeys(data, 0)
+    def _send_trains(self, flows: list[Flow], rate: float) -> Task[None]:
+        """Send each flow a packet train that exceeds ``rate`` (bit/s), and record the rate offered."""
+        payload_bytes = _train_size(rate) - self._overhead
+        packet_bits = 8 * (payload_bytes + self._overhead)
+        duration_s = min(max(_TRAIN_S[0], _TRAIN_PACKETS * packet_bits / rate), _TRAIN_S[1])
+        delivery_ratio = min(
+            len(measured.came) / measured.sent if measured.sent else 0.0 for measured in flows
+        )
+        packets_per_s = (
+            min(_OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO), _MAX_TRAIN_BIT_S)
+            / packet_bits
+        )
+        packets = {
+            measured.index: HEAD.pack(self._train_id, measured.index, 0, 0.0).ljust(payload_bytes, b"\0")
+            for measured in flows
+        }
+        sent_counts = dict.fromkeys(packets, 0)
         start = now = wake_at = monotonic()
         while now < start + duration_s:
             slice_end = now + SLICE_S
             for flow in flows:
-                due_count = int((now - start + _TICK_S) * packets_per_s) - sent[flow.index]
-                sent[flow.index] += self._burst(flow, data[flow.index], due_count, slice_end)
+                due_count = int((now - start + _TICK_S) * packets_per_s) - sent_counts[flow.index]
+                sent_counts[flow.index] += self._burst(flow, packets[flow.index], due_count, slice_end)
             wake_at = monotonic() + 0.002
             yield wake_at
             self._stall_since(wake_at)
             now = monotonic()
         for flow in flows:
-            flow.offered = sent[flow.index] * bits / (now - start)
+            flow.offered = sent_counts[flow.index] * packet_bits / (now - start)
 
-    def _burst(self, flow: Flow, data: bytes, count: int, until: float) -> int:
-        """Send up to ``count`` packets of a train. Drops at a full queue are expected."""
-        sock, to = self._socks[flow.a], self._to[flow.b]
-        for done in range(count):
+    def _burst(self, flow: Flow, data: bytes, count: int, slice_end: float) -> int:
+        """Send up to ``count`` packets of a train, and return how many. Drops at a full queue are expected."""
+        sock, destination = self._socks[flow.a], self._addresses[flow.b]
+        for sent in range(count):
             try:
-                sock.sendto(data, to)
+                sock.sendto(data, destination)
             except OSError as error:
                 if error.errno == errno.EAGAIN:
-                    return done
-            if done % 16 == 15 and monotonic() > until:
-                return done + 1
+                    return sent
+            if sent % 16 == 15 and monotonic() > slice_end:
+                return sent + 1
         return max(count, 0)
 
     # -- receiving
 
     def _drain(self, name: str) -> None:
+        """Read and record the packets queued at a node's socket, for at most one time slice."""
         sock = self._socks.get(name)
         if sock is None:
             return
-        until = monotonic() + SLICE_S
+        slice_end = monotonic() + SLICE_S
         while True:
             try:
                 data = sock.recv(2048)
             except OSError:
                 return
             now = monotonic()
-            self._take(name, data, now)
-            if now > until:
+            self._record_packet(name, data, now)
+            if now > slice_end:
                 return
 
-    def _take(self, name: str, data: bytes, now: float) -> None:
-        if data[:8] == self._trains:
+    def _record_packet(self, name: str, data: bytes, now: float) -> None:
+        """Record a packet that the node ``name`` received, as part of a train or of the steady stream."""
+        if data[:8] == self._train_id:
             flow = self._flows[int.from_bytes(data[8:12], "big") % len(self._flows)]
             flow.train.append((now, len(data) + self._overhead))
             return
-        head = parse_header(data)
-        if head is None:
+        header = parse_header(data)
+        if header is None:
             return
-        mark, index, number, sent = HEAD.unpack(head)
-        if mark == self._steady and self._flows[index].b == name:
-            self._flows[index].record_arrival(data, head, number, sent, now)
+        measurement_id, index, sequence, sent_at = HEAD.unpack(header)
+        if measurement_id == self._stream_id and self._flows[index].b == name:
+            self._flows[index].record_arrival(data, header, sequence, sent_at, now)
 
     def _statistics(self, flow: Flow) -> dict[str, Any]:
         figures, warning = flow.statistics(self._stalls), self._warning(flow)
         return {**figures, "doubt": warning or figures["doubt"], "counts_valid": warning is None}
 
     def _warning(self, flow: Flow) -> str | None:
-        lost = dropped(self._socks[flow.b]) - self._drops[flow.b]
+        """Return a message if local overload made a flow's packet counts unreliable, otherwise None."""
+        lost = dropped(self._socks[flow.b]) - self._initial_drops[flow.b]
         if lost:
             return f"Seatrial's receive buffer at {flow.b} overflowed: {lost} probe packets were dropped"
         if flow.unsent > flow.sent:
@@ -343,9 +361,9 @@ class _Measurement:
         return None
 
 
-def _is_over(flows: Iterable[Flow], now: float) -> bool:
+def _trains_finished(flows: Iterable[Flow], now: float) -> bool:
     """Return whether every train has delivered packets and then been idle for ``_SILENT_S``."""
-    return all(f.train and now - f.train[-1][0] > _SILENT_S for f in flows)
+    return all(flow.train and now - flow.train[-1][0] > _SILENT_S for flow in flows)
 
 
 def _train_size(rate: float) -> int:

@@ -11,7 +11,7 @@ import struct
 from collections.abc import Sequence
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_MOST = 1024  # the kernel's limit per call
+_MAX_MESSAGES = 1024  # the kernel's limit per call
 _BATCH = 256
 SIZE = 8
 
@@ -40,7 +40,8 @@ class _Message(ctypes.Structure):
     _fields_ = (("header", _Header), ("length", ctypes.c_uint32))
 
 
-def _address(host: str, port: int) -> bytes:
+def _sockaddr(host: str, port: int) -> bytes:
+    """Encode a ``struct sockaddr_in`` or ``sockaddr_in6``."""
     if ":" in host:
         return struct.pack("=H", socket.AF_INET6) + struct.pack(
             "!HI16sI", port, 0, socket.inet_pton(socket.AF_INET6, host), 0
@@ -52,18 +53,18 @@ class Sender:
     """Sends one number from any of n sockets to the n - 1 others; the message headers are made once."""
 
     def __init__(self, hosts: Sequence[tuple[str, int]]) -> None:
-        self._n = n = len(hosts)
+        self._host_count = count = len(hosts)
         self._value = ctypes.c_uint64()
         self._vector = _Iovec(ctypes.addressof(self._value), SIZE)
-        raw = [_address(host, port) for host, port in hosts]
-        self._names = [ctypes.create_string_buffer(r, len(r)) for r in raw]
+        addresses = [_sockaddr(host, port) for host, port in hosts]
+        self._sockaddrs = [ctypes.create_string_buffer(address, len(address)) for address in addresses]
         # The list is stored twice, so that all hosts except i form one contiguous slice.
-        self._messages = (_Message * (2 * n))()
-        for k in range(2 * n):
-            message = self._messages[k].header
-            message.name = ctypes.addressof(self._names[k % n])
-            message.name_length = len(raw[k % n])
-            message.vector, message.vector_length = ctypes.addressof(self._vector), 1
+        self._messages = (_Message * (2 * count))()
+        for index in range(2 * count):
+            header = self._messages[index].header
+            header.name = ctypes.addressof(self._sockaddrs[index % count])
+            header.name_length = len(addresses[index % count])
+            header.vector, header.vector_length = ctypes.addressof(self._vector), 1
 
     def to_others(self, fd: int, i: int, value: int) -> list[tuple[int, int]]:
         """Send ``value`` from socket ``fd`` of host ``i`` to all other hosts.
@@ -71,16 +72,16 @@ class Sender:
         Return (host index, errno) for each failed send.
         """
         self._value.value = value
-        failed, done = [], 0
-        while done < self._n - 1:
-            many = min(_MOST, self._n - 1 - done)
-            start = ctypes.byref(self._messages, (i + 1 + done) * ctypes.sizeof(_Message))
-            sent = _libc.sendmmsg(fd, start, many, socket.MSG_DONTWAIT)
+        failed, handled = [], 0
+        while handled < self._host_count - 1:
+            batch_size = min(_MAX_MESSAGES, self._host_count - 1 - handled)
+            start = ctypes.byref(self._messages, (i + 1 + handled) * ctypes.sizeof(_Message))
+            sent = _libc.sendmmsg(fd, start, batch_size, socket.MSG_DONTWAIT)
             if sent > 0:
-                done += sent
+                handled += sent
             else:
-                failed.append(((i + 1 + done) % self._n, ctypes.get_errno()))
-                done += 1
+                failed.append(((i + 1 + handled) % self._host_count, ctypes.get_errno()))
+                handled += 1
         return failed
 
 
@@ -92,10 +93,15 @@ class Receiver:
         self._view = memoryview(self._bytes).cast("B").cast("Q")
         self._vectors = (_Iovec * _BATCH)()
         self._messages = (_Message * _BATCH)()
-        for k in range(_BATCH):
-            self._vectors[k].base, self._vectors[k].length = ctypes.addressof(self._bytes) + SIZE * k, SIZE
-            self._messages[k].header.vector = ctypes.addressof(self._vectors) + k * ctypes.sizeof(_Iovec)
-            self._messages[k].header.vector_length = 1
+        for index in range(_BATCH):
+            self._vectors[index].base, self._vectors[index].length = (
+                ctypes.addressof(self._bytes) + SIZE * index,
+                SIZE,
+            )
+            self._messages[index].header.vector = ctypes.addressof(self._vectors) + index * ctypes.sizeof(
+                _Iovec
+            )
+            self._messages[index].header.vector_length = 1
 
     def receive(self, fd: int) -> list[int]:
         """Return all integers queued at ``fd``. A datagram of another size yields an arbitrary value."""
@@ -103,9 +109,9 @@ class Receiver:
         while True:
             # Clear the buffer, so that a short datagram cannot expose an earlier value.
             ctypes.memset(self._bytes, 0, len(self._bytes))
-            got = _libc.recvmmsg(fd, self._messages, _BATCH, socket.MSG_DONTWAIT, None)
-            if got <= 0:
+            count = _libc.recvmmsg(fd, self._messages, _BATCH, socket.MSG_DONTWAIT, None)
+            if count <= 0:
                 return received
-            received += self._view[:got].tolist()
-            if got < _BATCH:
+            received += self._view[:count].tolist()
+            if count < _BATCH:
                 return received

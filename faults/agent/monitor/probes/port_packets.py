@@ -18,7 +18,7 @@ from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 
 TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
 _NAMES = {TCP: "tcp", UDP: "udp"}
-_HEAD = {TCP: 20, UDP: 8}
+_HEADER_BYTES = {TCP: 20, UDP: 8}
 PROBE_PREFIX = b"SeaT"
 """The payload prefix of probe packets."""
 SYN, _ACK = 0x02, 0x10
@@ -55,29 +55,33 @@ class Path(NamedTuple):
 
     def send(self, sock: socket.socket, data: bytes, prefix: bytes = PROBE_PREFIX) -> None:
         """Send a probe through a raw socket. Raises OSError."""
+        # The PKTINFO control message selects the packet's source address.
         source = socket.inet_pton(sock.family, self.here)
         if sock.family == socket.AF_INET:
-            info = (socket.IPPROTO_IP, _IP_PKTINFO, bytes(4) + source + bytes(4))
+            packet_info = (socket.IPPROTO_IP, _IP_PKTINFO, bytes(4) + source + bytes(4))
         else:
-            info = (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source + bytes(4))
-        sock.sendmsg([self.encapsulate(data, prefix)], [info], 0, (self.there, 0))
+            packet_info = (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source + bytes(4))
+        sock.sendmsg([self.encapsulate(data, prefix)], [packet_info], 0, (self.there, 0))
 
     def encapsulate(self, data: bytes, prefix: bytes = PROBE_PREFIX) -> bytes:
         """Prepend the transport header and the probe prefix to ``data``."""
         data = prefix + data
         if self.protocol == TCP:
-            ports, acknowledged = (self.from_port, self.to_port), int(self.flags == _ACK)
-            header = struct.pack(">HHIIBBHHH", *ports, 1, acknowledged, 5 << 4, self.flags, 1024, 0, 0)
+            ports, ack_number = (self.from_port, self.to_port), int(self.flags == _ACK)
+            # Ports, sequence and ACK numbers, header length (5 words), flags, window, checksum, urgent
+            # pointer.
+            header = struct.pack(">HHIIBBHHH", *ports, 1, ack_number, 5 << 4, self.flags, 1024, 0, 0)
             return header[:16] + self._checksum(header + data) + header[18:] + data
         header = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
-        (right,) = struct.unpack(">H", self._checksum(header + data))
-        return header[:6] + struct.pack(">H", right ^ _CORRUPTION_MASK or 1) + data
+        # Corrupt the UDP checksum, so that no program receives the datagram. 0 would mean no checksum.
+        (valid_checksum,) = struct.unpack(">H", self._checksum(header + data))
+        return header[:6] + struct.pack(">H", valid_checksum ^ _CORRUPTION_MASK or 1) + data
 
     def _checksum(self, packet: bytes) -> bytes:
         """Compute the TCP or UDP checksum, including the pseudo-header."""
         family = _family(self.here)
-        ends = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)
-        covered = ends + struct.pack(">II", self.protocol, len(packet)) + packet
+        addresses = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)
+        covered = addresses + struct.pack(">II", self.protocol, len(packet)) + packet
         covered += bytes(len(covered) % 2)
         total = sum(struct.unpack(f">{len(covered) // 2}H", covered))
         while total >> 16:
@@ -87,9 +91,9 @@ class Path(NamedTuple):
 
 def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = PROBE_PREFIX) -> bytes:
     """Return the payload of a probe packet, or empty bytes for any other packet."""
-    start = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
-    carried = packet[start + _HEAD[protocol] :]
-    return carried[len(prefix) :] if carried.startswith(prefix) else b""
+    ip_header_size = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
+    payload = packet[ip_header_size + _HEADER_BYTES[protocol] :]
+    return payload[len(prefix) :] if payload.startswith(prefix) else b""
 
 
 def open_raw_socket(
@@ -112,14 +116,21 @@ def open_raw_socket(
 
 def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> None:
     """Attach a BPF filter that accepts only probes. Raw IPv4 sockets also see the IP header."""
-    offset, (mark,) = _HEAD[protocol], struct.unpack(">I", prefix)
-    load = [(0x20, 0, 0, offset)]  # ld [place]
+    offset, (prefix_word,) = _HEADER_BYTES[protocol], struct.unpack(">I", prefix)
+    load = [(0x20, 0, 0, offset)]  # ld [offset]
     if sock.family == socket.AF_INET:
-        load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + place]
-    program = [*load, (0x15, 0, 1, mark), (0x06, 0, 0, 0xFFFF), (0x06, 0, 0, 0)]  # jeq, ret all, ret nothing
-    code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *one) for one in program))
-    filled = struct.pack("@HP", len(program), ctypes.addressof(code))
-    sock.setsockopt(socket.SOL_SOCKET, _ATTACH_FILTER, filled)
+        load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + offset]
+    program = [
+        *load,
+        (0x15, 0, 1, prefix_word),
+        (0x06, 0, 0, 0xFFFF),
+        (0x06, 0, 0, 0),
+    ]  # jeq, ret all, ret nothing
+    bytecode = ctypes.create_string_buffer(
+        b"".join(struct.pack("=HBBI", *instruction) for instruction in program)
+    )
+    sock_fprog = struct.pack("@HP", len(program), ctypes.addressof(bytecode))
+    sock.setsockopt(socket.SOL_SOCKET, _ATTACH_FILTER, sock_fprog)
 
 
 def _family(address: str) -> socket.AddressFamily:

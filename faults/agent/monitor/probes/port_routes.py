@@ -38,11 +38,15 @@ Routes = Mapping[tuple[str, str], Route]
 def read_routes(rows: Iterable[Sequence[Any]] | None) -> Routes:
     """Parse ``[sender, receiver, protocol, [[address, port], …]]`` rows. Raises Refused, ValueError."""
     routes = {}
-    for a, b, protocol, given in rows or ():
-        targets = [(str(address), int(port)) for address, port in given]
-        if protocol not in (TCP, UDP) or not all(is_address(to) and 0 < port < 65536 for to, port in targets):
-            raise Refused(f"invalid route from {a} to {b}: expected protocol 6 or 17, IP addresses and ports")
-        routes[str(a), str(b)] = Route(protocol, targets)
+    for sender, receiver, protocol, raw_targets in rows or ():
+        targets = [(str(address), int(port)) for address, port in raw_targets]
+        if protocol not in (TCP, UDP) or not all(
+            is_address(target) and 0 < port < 65536 for target, port in targets
+        ):
+            raise Refused(
+                f"invalid route from {sender} to {receiver}: expected protocol 6 or 17, IP addresses and ports"
+            )
+        routes[str(sender), str(receiver)] = Route(protocol, targets)
     return routes
 
 

@@ -18,19 +18,23 @@ def compress(names: Sequence[str], missing: Collection[tuple[int, int]]) -> dict
     an equivalent in both passes, since those two would have to both reach and not reach each other. So the
     second pass needs only the nodes that the first left ungrouped.
     """
+    # Bit sets: the nodes that each node cannot reach, and those that cannot reach it.
     rows, columns = [0] * len(names), [0] * len(names)
-    for a, b in missing:
-        rows[a] |= 1 << b
-        columns[b] |= 1 << a
-    together: dict[Hashable, list[int]] = {}
+    for sender, receiver in missing:
+        rows[sender] |= 1 << receiver
+        columns[receiver] |= 1 << sender
+    mutually_reachable: dict[Hashable, list[int]] = {}
     for i in range(len(names)):
-        together.setdefault((rows[i], columns[i]), []).append(i)
-    groups = [g for g in together.values() if len(g) > 1]
-    apart: dict[Hashable, list[int]] = {}
-    for (i,) in (g for g in together.values() if len(g) == 1):
-        apart.setdefault((rows[i] | 1 << i, columns[i] | 1 << i), []).append(i)
-    groups += apart.values()
+        mutually_reachable.setdefault((rows[i], columns[i]), []).append(i)
+    groups = [members for members in mutually_reachable.values() if len(members) > 1]
+    mutually_unreachable: dict[Hashable, list[int]] = {}
+    for (i,) in (members for members in mutually_reachable.values() if len(members) == 1):
+        mutually_unreachable.setdefault((rows[i] | 1 << i, columns[i] | 1 << i), []).append(i)
+    groups += mutually_unreachable.values()
     groups.sort()
-    block_of = {i: number for number, group in enumerate(groups) for i in group}
-    cut = {(block_of[a], block_of[b]) for a, b in missing}
-    return {"blocks": [[names[i] for i in g] for g in groups], "cut": [list(c) for c in sorted(cut)]}
+    block_of = {i: block for block, group in enumerate(groups) for i in group}
+    cut = {(block_of[sender], block_of[receiver]) for sender, receiver in missing}
+    return {
+        "blocks": [[names[i] for i in members] for members in groups],
+        "cut": [list(block_pair) for block_pair in sorted(cut)],
+    }

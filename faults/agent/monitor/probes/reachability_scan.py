@@ -34,7 +34,7 @@ WAIT_S = 0.25
 APART_S = 0.1
 """The allowance for another host starting its scan late."""
 _STALL_S = 0.1
-_MOST_AGAIN = 64
+_MAX_RETRIES = 64
 _NO_FD = -1
 _ROUTED = struct.Struct(">QQ")  # the numbers of the sender and the receiver
 
@@ -56,13 +56,13 @@ class _Group:
     """The nodes of a scan, with their sockets and prebuilt messages. ``far`` indexes remote nodes."""
 
     def __init__(self, nodes: list[WatchedNode], socks: list[socket.socket | None]) -> None:
-        self.names = [n.name for n in nodes]
-        self.far = {i for i, n in enumerate(nodes) if n.index < 0}
-        self.numbers = [zlib.crc32(n.encode()) for n in self.names] if self.far else range(len(nodes))
+        self.names = [node.name for node in nodes]
+        self.far = {i for i, node in enumerate(nodes) if node.index < 0}
+        self.numbers = [zlib.crc32(name.encode()) for name in self.names] if self.far else range(len(nodes))
         """Sender IDs, which are the same on every host."""
-        self.hosts = [(n.address, n.port(PORT)) for n in nodes]
+        self.hosts = [(node.address, node.port(PORT)) for node in nodes]
         self.socks = socks
-        self.fds = [_NO_FD if s is None else s.fileno() for s in socks]
+        self.fds = [_NO_FD if sock is None else sock.fileno() for sock in socks]
         self.sender = Sender(self.hosts)
 
     def unseen(self) -> list[tuple[int, int]]:
@@ -71,7 +71,7 @@ class _Group:
 
     def drops(self) -> list[int]:
         """Return each socket's count of datagrams dropped by buffer overflow."""
-        return [0 if s is None else dropped(s) for s in self.socks]
+        return [0 if sock is None else dropped(sock) for sock in self.socks]
 
 
 class ReachabilityScanner:
@@ -82,13 +82,13 @@ class ReachabilityScanner:
         self._socks: dict[str, socket.socket] = {}
         self._groups: dict[tuple[str, ...], _Group] = {}
         self._receiver = Receiver()
-        self._raw = RouteSockets(nodes, b"SeaS", PORT)
+        self._route_sockets = RouteSockets(nodes, b"SeaS", PORT)
         self.routes: Routes = {}
-        self._waiting: list[Callable[[], None]] = []
+        self._queued_scans: list[Callable[[], None]] = []
         self._busy = False
         self.latest: ScanResult | None = None
         self.patience = ProbeTolerances()
-        nodes.on_change(self._replaced)
+        nodes.on_change(self._on_nodes_changed)
 
     def scan(
         self,
@@ -108,86 +108,96 @@ class ReachabilityScanner:
 
         def start() -> None:
             self._busy = True
-            self._loop.task(self._task(chosen, wait_s, mark, at), finished(done), finished(failed))
+            self._loop.task(
+                self._run_scan(chosen, wait_s, mark, at), after_cleanup(done), after_cleanup(failed)
+            )
 
-        def finished(call: Callable[[Any], Any]) -> Callable[[Any], None]:
-            def resume(value: Any) -> None:
+        def after_cleanup(callback: Callable[[Any], Any]) -> Callable[[Any], None]:
+            def finish(value: Any) -> None:
                 self._busy = False
-                self._raw.close()
-                call(value)
-                if self._waiting and not self._busy:
-                    self._waiting.pop(0)()
+                self._route_sockets.close()
+                callback(value)
+                if self._queued_scans and not self._busy:
+                    self._queued_scans.pop(0)()
 
-            return resume
+            return finish
 
         if self._busy:
-            self._waiting.append(start)
+            self._queued_scans.append(start)
         else:
             start()
 
     def close(self) -> None:
         """Close all sockets."""
-        self._replaced(frozenset(self._socks))
+        self._on_nodes_changed(frozenset(self._socks))
 
-    def _replaced(self, names: frozenset[str]) -> None:
+    def _on_nodes_changed(self, names: frozenset[str]) -> None:
+        """Close the sockets of these nodes and drop the cached groups, which fails a running scan."""
         self._groups.clear()
-        self._raw.close()
+        self._route_sockets.close()
         for name in names & self._socks.keys():
             self._socks.pop(name).close()
 
     def _group(self, names: list[str] | None) -> _Group:
+        """Return the cached group of these nodes (None: all), or build it and open its missing sockets."""
         remote = self._nodes.far
-        nodes = self._nodes.select(None if names is None else [n for n in names if n not in remote])
-        nodes += [n for n in remote.values() if names is None or n.name in names]
-        key = tuple(n.name for n in nodes)
-        known = self._groups.get(key)
-        if known is None or known.socks.count(None) > len(known.far):
+        nodes = self._nodes.select(None if names is None else [name for name in names if name not in remote])
+        nodes += [member for member in remote.values() if names is None or member.name in names]
+        key = tuple(member.name for member in nodes)
+        group = self._groups.get(key)
+        if group is None or group.socks.count(None) > len(group.far):
             for node in nodes:
                 if node.name not in self._socks and node.name not in remote:
-                    with contextlib.suppress(
-                        AddressUnavailable
-                    ):  # the node is unreachable in both directions
+                    # A node without its address is unreachable in both directions.
+                    with contextlib.suppress(AddressUnavailable):
                         self._socks[node.name] = self._nodes.udp(node, PORT, "sweeps")
-            known = self._groups[key] = _Group(nodes, [self._socks.get(n.name) for n in nodes])
-        return known
+            group = self._groups[key] = _Group(nodes, [self._socks.get(member.name) for member in nodes])
+        return group
 
-    def _task(self, names: list[str] | None, wait_s: float, mark: int | None, at: float) -> Task[ScanResult]:
+    def _run_scan(
+        self, names: list[str] | None, wait_s: float, mark: int | None, start_at: float
+    ) -> Task[ScanResult]:
+        """Send a datagram between all pairs, wait, retry the missing ones if warranted, and return the
+        result.
+        """
         group = self._group(names)  # bind first: other hosts may start slightly earlier
         for pair, route in self.routes.items():
             for name in set(pair).intersection(group.names):
-                self._raw.listen(name, route.protocol)
-        if at > monotonic():
-            yield at
+                self._route_sockets.listen(name, route.protocol)
+        if start_at > monotonic():
+            yield start_at
             self._check_namespaces(group)
         started_at = monotonic()
         wait_s += self.patience.slack(group.names) + (APART_S if group.far else 0.0)
         arrivals = _Arrivals(group.numbers, group.far, random.getrandbits(31) if mark is None else mark)
-        drops = group.drops()
+        drops_before = group.drops()
         local_loss = False
         slice_end = monotonic() + SLICE_S
-        for i in [i for i in range(len(group.names)) if i not in group.far]:
-            failed = group.sender.to_others(group.fds[i], i, arrivals.number(i))
+        for sender in [sender for sender in range(len(group.names)) if sender not in group.far]:
+            failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
             local_loss = local_loss or any(code in OURS for _, code in failed)
-            for j in group.far:
-                self._send_routed(group, arrivals, i, j)
+            for receiver in group.far:
+                self._send_routed(group, arrivals, sender, receiver)
             if monotonic() >= slice_end:
                 self._drain(group, arrivals)
                 yield None
                 self._check_namespaces(group)
                 slice_end = monotonic() + SLICE_S
-        yield from self._await(group, arrivals, wait_s)
-        local_loss = local_loss or drops != group.drops()
+        yield from self._wait_for_arrivals(group, arrivals, wait_s)
+        local_loss = local_loss or drops_before != group.drops()
         missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.patience else []
-        retries = [(pair, copies) for pair in missing if (copies := self._copies(group, pair, local_loss))]
+        retries = [
+            (pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))
+        ]
         if retries:
             yield from self._resend(group, arrivals, retries)
-            yield from self._await(group, arrivals, wait_s)
+            yield from self._wait_for_arrivals(group, arrivals, wait_s)
         result = ScanResult(started_at, monotonic() - started_at, compress(group.names, arrivals.missing()))
         if len(group.names) == len(self._nodes):
             self.latest = result
         return result
 
-    def _await(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
+    def _wait_for_arrivals(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
         """Receive until the scan is complete or times out. Stalls extend the deadline."""
         deadline, pause_s = monotonic() + wait_s, 0.002
         self._drain(group, arrivals)
@@ -201,54 +211,66 @@ class ReachabilityScanner:
             pause_s = min(2 * pause_s, 0.05)
             self._drain(group, arrivals)
 
-    def _copies(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
+    def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a pair whose first datagram is missing."""
         _, loss_streak = self.patience.of(group.names[pair[0]], group.names[pair[1]])
-        return min(max(loss_streak - 1, int(local_loss)), _MOST_AGAIN)
+        return min(max(loss_streak - 1, int(local_loss)), _MAX_RETRIES)
 
-    def _resend(self, group: _Group, seen: _Arrivals, pairs: list[tuple[tuple[int, int], int]]) -> Task[None]:
-        until = monotonic() + SLICE_S
-        for (i, j), copies in pairs:
-            number, sock = seen.number(i).to_bytes(8, sys.byteorder), group.socks[i]
+    def _resend(
+        self, group: _Group, arrivals: _Arrivals, retries: list[tuple[tuple[int, int], int]]
+    ) -> Task[None]:
+        """Send the given number of copies for each (sender, receiver) pair, in time slices."""
+        slice_end = monotonic() + SLICE_S
+        for (sender, receiver), copies in retries:
+            payload, sock = arrivals.number(sender).to_bytes(8, sys.byteorder), group.socks[sender]
             for _ in range(copies):
-                self._send_routed(group, seen, i, j)
+                self._send_routed(group, arrivals, sender, receiver)
             with contextlib.suppress(OSError):  # the pair stays unreachable
                 for _ in range(copies if sock else 0):
-                    sock.sendto(number, group.hosts[j])  # type: ignore[union-attr]
-            if monotonic() >= until:
-                self._drain(group, seen)
+                    sock.sendto(payload, group.hosts[receiver])  # type: ignore[union-attr]
+            if monotonic() >= slice_end:
+                self._drain(group, arrivals)
                 yield None
                 self._check_namespaces(group)
-                until = monotonic() + SLICE_S
+                slice_end = monotonic() + SLICE_S
 
-    def _send_routed(self, group: _Group, seen: _Arrivals, i: int, j: int) -> None:
-        if route := self.routes.get((group.names[i], group.names[j])):
-            self._raw.send(group.names[i], route, _ROUTED.pack(seen.number(i), seen.number(j)))
+    def _send_routed(self, group: _Group, arrivals: _Arrivals, sender: int, receiver: int) -> None:
+        """Send a crafted probe from one node to another, if the pair has a route through a firewall."""
+        if route := self.routes.get((group.names[sender], group.names[receiver])):
+            self._route_sockets.send(
+                group.names[sender], route, _ROUTED.pack(arrivals.number(sender), arrivals.number(receiver))
+            )
 
     def _check_namespaces(self, group: _Group) -> None:
+        """Raise Refused if a node has changed since the group was built."""
         if group not in self._groups.values():
             raise Refused("a node's network namespace was replaced during the reachability scan", "failed")
 
-    def _drain(self, group: _Group, seen: _Arrivals) -> None:
-        take = self._receiver.receive
-        for j in seen.open():
-            seen.add(j, take(group.fds[j]))
-        for name, data in self._raw.receive():
+    def _drain(self, group: _Group, arrivals: _Arrivals) -> None:
+        """Record the datagrams and routed probes that have arrived at the local nodes."""
+        receive = self._receiver.receive
+        for receiver_index in arrivals.open():
+            arrivals.add(receiver_index, receive(group.fds[receiver_index]))
+        for name, data in self._route_sockets.receive():
             if len(data) == _ROUTED.size:
-                (sender, receiver), j = _ROUTED.unpack(data), group.names.index(name)
-                if receiver == seen.number(j):
-                    seen.add(j, [sender])
+                (sender, receiver), receiver_index = _ROUTED.unpack(data), group.names.index(name)
+                if receiver == arrivals.number(receiver_index):
+                    arrivals.add(receiver_index, [sender])
 
 
 class _Arrivals:
     """The senders (``numbers``) still missing at each receiver, except the receivers in ``far``."""
 
     def __init__(self, numbers: Sequence[int], remote: Container[int], mark: int) -> None:
+        # A datagram has the scan's non-zero ID in its upper 32 bits, and the sender's ID in the lower.
         self._mark = (mark & 0x7FFFFFFF) + 1 << 32
         self._positions = {number: i for i, number in enumerate(numbers)}
         self._numbers = [self._mark | number for number in numbers]
-        everybody = set(self._numbers)
-        self._lack = [set() if j in remote else everybody - {own} for j, own in enumerate(self._numbers)]
+        all_senders = set(self._numbers)
+        self._missing_senders = [
+            set() if receiver in remote else all_senders - {own_number}
+            for receiver, own_number in enumerate(self._numbers)
+        ]
 
     def number(self, i: int) -> int:
         """Return the value that sender ``i`` sends."""
@@ -256,17 +278,21 @@ class _Arrivals:
 
     def add(self, j: int, numbers: Iterable[int]) -> None:
         """Record arrivals at receiver ``j``, ignoring unknown values."""
-        self._lack[j].difference_update(numbers)
+        self._missing_senders[j].difference_update(numbers)
 
     def open(self) -> list[int]:
         """Return the receivers that are still missing a datagram."""
-        return [j for j, lack in enumerate(self._lack) if lack]
+        return [receiver for receiver, senders in enumerate(self._missing_senders) if senders]
 
     def complete(self) -> bool:
         """Return whether all datagrams have arrived."""
-        return not any(self._lack)
+        return not any(self._missing_senders)
 
     def missing(self) -> list[tuple[int, int]]:
         """Return the (sender, receiver) pairs whose datagram has not arrived."""
         positions = self._positions
-        return [(positions[number & 0xFFFFFFFF], j) for j, lack in enumerate(self._lack) for number in lack]
+        return [
+            (positions[number & 0xFFFFFFFF], receiver)
+            for receiver, senders in enumerate(self._missing_senders)
+            for number in senders
+        ]

@@ -26,8 +26,8 @@ class RouteSurvey:
 
     def __init__(self, nodes: WatchedNodes) -> None:
         self._nodes = nodes
-        self._raw = RouteSockets(nodes, b"SeaR", PORT)
-        self._udp: dict[tuple[str, int], socket.socket] = {}
+        self._route_sockets = RouteSockets(nodes, b"SeaR", PORT)
+        self._udp_sockets: dict[tuple[str, int], socket.socket] = {}
 
     def step(self, pairs: Iterable[Sequence[Any]]) -> list[list[Any]]:
         """Listen, probe the pairs that have a local sender, and return the arrivals since the last step.
@@ -36,50 +36,69 @@ class RouteSurvey:
         An arrival is ``[sender, receiver, protocol, address, port]``, with the destination before any NAT.
         """
         self._listen()
-        for a, b, *ports in pairs:
-            if b in self._nodes.far and ports:
+        for sender, receiver, *ports in pairs:
+            if receiver in self._nodes.far and ports:
                 self._probe_ports(
-                    self._nodes.get(a), self._nodes.far[b], numbers({}, read_port_references(ports))
+                    self._nodes.get(sender),
+                    self._nodes.far[receiver],
+                    numbers({}, read_port_references(ports)),
                 )
-            elif b in self._nodes.far:
-                self._send_datagrams(self._nodes.get(a), self._nodes.far[b])
+            elif receiver in self._nodes.far:
+                self._send_datagrams(self._nodes.get(sender), self._nodes.far[receiver])
         return self._arrivals()
 
     def close(self) -> None:
         """Close all sockets."""
-        self._raw.close()
-        while self._udp:
-            self._udp.popitem()[1].close()
+        self._route_sockets.close()
+        while self._udp_sockets:
+            self._udp_sockets.popitem()[1].close()
 
     def _listen(self) -> None:
         """Open the missing sockets. If one is unavailable, its probes do not pass."""
         for node in self._nodes:
-            for port in (p for p in (0, *probe_ports(1)) if (node.name, p) not in self._udp):
+            for port in (
+                base_port
+                for base_port in (0, *probe_ports(1))
+                if (node.name, base_port) not in self._udp_sockets
+            ):
                 with contextlib.suppress(Refused):
-                    self._udp[node.name, port] = self._nodes.udp(node, port, "probes")
+                    self._udp_sockets[node.name, port] = self._nodes.udp(node, port, "probes")
             for protocol in (TCP, UDP):
                 with contextlib.suppress(OSError):
-                    self._raw.listen(node.name, protocol)
+                    self._route_sockets.listen(node.name, protocol)
 
-    def _send_datagrams(self, a: WatchedNode, b: WatchedNode) -> None:
+    def _send_datagrams(self, sender: WatchedNode, receiver: WatchedNode) -> None:
         """Send from an ephemeral port: mutual probes between equal ports briefly open stateful firewalls."""
-        if sock := self._udp.get((a.name, 0)):
+        if sock := self._udp_sockets.get((sender.name, 0)):
             for port in probe_ports(1):
                 with contextlib.suppress(OSError):
-                    sock.sendto(_payload(a, b, DATAGRAM, b.address, port), (b.address, b.port(port)))
+                    sock.sendto(
+                        _payload(sender, receiver, DATAGRAM, receiver.address, port),
+                        (receiver.address, receiver.port(port)),
+                    )
 
-    def _probe_ports(self, a: WatchedNode, b: WatchedNode, ports: frozenset[int]) -> None:
-        for address in (one for one in (b.address, *b.others) if (":" in one) == (":" in a.address)):
+    def _probe_ports(self, sender: WatchedNode, receiver: WatchedNode, ports: frozenset[int]) -> None:
+        """Send a crafted TCP and UDP probe to each port, at each address of the sender's IP version."""
+        for address in (
+            candidate
+            for candidate in (receiver.address, *receiver.others)
+            if (":" in candidate) == (":" in sender.address)
+        ):
             for port in ports:
                 for protocol in (TCP, UDP):
                     route = Route(protocol, [(address, port)])
-                    self._raw.send(a.name, route, _payload(a, b, protocol, address, port))
+                    self._route_sockets.send(
+                        sender.name, route, _payload(sender, receiver, protocol, address, port)
+                    )
 
     def _arrivals(self) -> list[list[Any]]:
+        """Read the queued probes, and return a row for each that reached its intended receiver."""
         senders = {_node_id(name): name for name in self._nodes.far}
-        datagrams = [(name, data) for (name, _), sock in self._udp.items() for data in queued_packets(sock)]
+        datagrams = [
+            (name, data) for (name, _), sock in self._udp_sockets.items() for data in queued_packets(sock)
+        ]
         rows = []
-        for name, data in (*datagrams, *self._raw.receive()):
+        for name, data in (*datagrams, *self._route_sockets.receive()):
             address = data[_HEADER.size :].decode(errors="replace")
             if is_address(address):
                 sender, receiver, protocol, port = _HEADER.unpack_from(data)
@@ -92,5 +111,5 @@ def _node_id(name: str) -> int:
     return zlib.crc32(name.encode())
 
 
-def _payload(a: WatchedNode, b: WatchedNode, protocol: int, address: str, port: int) -> bytes:
-    return _HEADER.pack(_node_id(a.name), _node_id(b.name), protocol, port) + address.encode()
+def _payload(sender: WatchedNode, receiver: WatchedNode, protocol: int, address: str, port: int) -> bytes:
+    return _HEADER.pack(_node_id(sender.name), _node_id(receiver.name), protocol, port) + address.encode()

@@ -14,7 +14,7 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.reply import Refused
 
-_WHY = {errno.ECONNREFUSED: "refused", errno.ECONNRESET: "reset", errno.ETIMEDOUT: "timeout"}
+_REASONS = {errno.ECONNREFUSED: "refused", errno.ECONNRESET: "reset", errno.ETIMEDOUT: "timeout"}
 _ABORT = struct.pack("ii", 1, 0)  # SO_LINGER: close with RST, so that the server sees no lasting session
 
 
@@ -39,22 +39,22 @@ def probe(
     code = sock.connect_ex(to)
     if code not in (0, errno.EINPROGRESS):
         sock.close()
-        done({"open": False, "why": _WHY.get(code, "unreachable")})
+        done({"open": False, "why": _REASONS.get(code, "unreachable")})
         return
     local_end = node.name, sock.getsockname()[1]
     nodes.own.add(local_end)
 
-    def end(why: str | None) -> None:
+    def finish(failure: str | None) -> None:
         timer.cancel()
         loop.forget(sock.fileno())
         sock.close()
         nodes.own.discard(local_end)
-        done({"open": why is None, "why": why})
+        done({"open": failure is None, "why": failure})
 
-    def ready(events: int) -> None:
+    def on_connect_result(events: int) -> None:
         code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if code or events & (select.EPOLLOUT | select.EPOLLHUP):
-            end(_WHY.get(code, "unreachable") if code else None)
+            finish(_REASONS.get(code, "unreachable") if code else None)
 
-    timer = loop.at(monotonic() + timeout, lambda: end("timeout"))
-    loop.watch(sock.fileno(), select.EPOLLOUT, ready)
+    timer = loop.at(monotonic() + timeout, lambda: finish("timeout"))
+    loop.watch(sock.fileno(), select.EPOLLOUT, on_connect_result)

@@ -12,7 +12,7 @@ from typing import Any
 
 from faults.agent.reply import Refused
 
-_SOME = (0.0, 1)
+_DEFAULT_TOLERANCE = (0.0, 1)
 
 
 class ProbeTolerances:
@@ -22,17 +22,19 @@ class ProbeTolerances:
     """
 
     def __init__(self, described: Mapping[str, Any] | None = None) -> None:
-        self._block: dict[str, int] = {}
+        self._block_of: dict[str, int] = {}
         self._pairs: dict[tuple[int, int], tuple[float, int]] = {}
         if described is None:
             return
         try:
             blocks = described["blocks"]
-            self._block = {str(name): i for i, block in enumerate(blocks) for name in block}
-            for i, j, slack, row in described["pairs"]:
-                if not (0 <= i < len(blocks) and 0 <= j < len(blocks) and 0 <= slack <= 600 and row >= 1):
+            self._block_of = {str(name): i for i, block in enumerate(blocks) for name in block}
+            for i, j, slack_s, loss_streak in described["pairs"]:
+                if not (
+                    0 <= i < len(blocks) and 0 <= j < len(blocks) and 0 <= slack_s <= 600 and loss_streak >= 1
+                ):
                     raise ValueError("out of range")
-                self._pairs[i, j] = float(slack), int(row)
+                self._pairs[i, j] = float(slack_s), int(loss_streak)
         except (KeyError, TypeError, ValueError):
             raise Refused(
                 "'patience' must contain 'blocks' of node names and 'pairs' of the form [i, j, slack_s, row]"
@@ -40,7 +42,7 @@ class ProbeTolerances:
 
     def of(self, a: str, b: str) -> tuple[float, int]:
         """Return the extra delay in seconds and the consecutive-loss threshold from a to b."""
-        return self._pairs.get((self._block.get(a, -1), self._block.get(b, -1)), _SOME)
+        return self._pairs.get((self._block_of.get(a, -1), self._block_of.get(b, -1)), _DEFAULT_TOLERANCE)
 
     def __bool__(self) -> bool:
         """Return whether any pair has a tolerance."""
@@ -48,5 +50,8 @@ class ProbeTolerances:
 
     def slack(self, names: Iterable[str]) -> float:
         """Return the largest extra delay allowed between any of these nodes, in seconds."""
-        blocks = {self._block.get(n, -1) for n in names}
-        return max((s for (i, j), (s, _) in self._pairs.items() if i in blocks and j in blocks), default=0.0)
+        blocks = {self._block_of.get(name, -1) for name in names}
+        return max(
+            (slack_s for (i, j), (slack_s, _) in self._pairs.items() if i in blocks and j in blocks),
+            default=0.0,
+        )

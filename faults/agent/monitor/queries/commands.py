@@ -26,12 +26,12 @@ from faults.agent.monitor.queries.http_parser import MAX_BODY
 from faults.agent.monitor.queries.model import Exchange, NodeCommand, QueryResult
 from faults.agent.reply import Refused
 
-_NEW_PIDS = 0x20000000  # CLONE_NEWPID
+_CLONE_NEWPID = 0x20000000  # CLONE_NEWPID
 _AUXILIARY_ENV = {"SEATRIAL_BESIDE": "1"}
 ERRORS = 4096
 """The number of trailing stderr bytes to keep."""
-_LONGEST = 200  # characters of stderr to report
-_FILES = 1024
+_MAX_ERROR_CHARS = 200  # characters of stderr to report
+_FILE_LIMIT = 1024
 """A command's open-file limit. Many programs iterate over all descriptors up to the limit."""
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -51,21 +51,23 @@ class Commands:
         self._waiting.append(run)
         if not self._starting:
             self._starting = True
-            self.loop.task(self._start(), lambda _: None, self._start_failed)
+            self.loop.task(self._start_queued(), lambda _: None, self._start_failed)
         return run
 
-    def _start(self) -> Task[None]:
-        until = monotonic() + SLICE_S
+    def _start_queued(self) -> Task[None]:
+        """Start the queued commands that are not cancelled, in time slices."""
+        slice_end = monotonic() + SLICE_S
         while self._waiting:
             run = self._waiting.popleft()
             if run.done is not None:
                 run.start()
-            if monotonic() >= until:
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
+                slice_end = monotonic() + SLICE_S
         self._starting = False
 
     def _start_failed(self, error: Exception) -> None:
+        """Fail all queued commands with this error."""
         self._starting = False
         while self._waiting:
             result = QueryResult(monotonic(), why=f"cannot be run: {error}", start_failed=True)
@@ -94,7 +96,7 @@ class Run(Exchange):
         self._child: subprocess.Popen[bytes] | None = None
         self._pidfd = -1
         self._timer: MonitorTimer | None = None
-        self._stdout, self._errors = bytearray(), bytearray()
+        self._stdout, self._stderr = bytearray(), bytearray()
         self._pipes: dict[int, bytearray] = {}
 
     def start(self) -> None:
@@ -106,7 +108,7 @@ class Run(Exchange):
             os.set_blocking(write_fd, True)
         try:
             self._child = spawn(
-                self._commands.nodes, self.question, subprocess.DEVNULL, *(e for _, e in pipes)
+                self._commands.nodes, self.question, subprocess.DEVNULL, *(child_fd for _, child_fd in pipes)
             )
         except (OSError, Refused) as error:
             for read_fd, _ in pipes:
@@ -123,7 +125,7 @@ class Run(Exchange):
             for _, write_fd in pipes:
                 os.close(write_fd)
         self._commands.running.add(self)
-        self._pipes = {pipes[0][0]: self._stdout, pipes[1][0]: self._errors}
+        self._pipes = {pipes[0][0]: self._stdout, pipes[1][0]: self._stderr}
         for fd in self._pipes:
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)
@@ -135,7 +137,7 @@ class Run(Exchange):
 
     def _read(self, fd: int) -> bool:
         """Read available output and return whether there may be more."""
-        into = self._pipes[fd]
+        buffer = self._pipes[fd]
         try:
             data = os.read(fd, 1 << 16)
         except BlockingIOError:
@@ -143,10 +145,10 @@ class Run(Exchange):
         if not data:
             self._commands.loop.forget(fd)
             return False
-        into += data
-        if into is self._errors:
-            del into[:-ERRORS]
-        elif len(into) > MAX_BODY:
+        buffer += data
+        if buffer is self._stderr:
+            del buffer[:-ERRORS]
+        elif len(buffer) > MAX_BODY:
             self.settle(QueryResult(monotonic(), why="too large"))
             self._kill()
             return False
@@ -173,7 +175,7 @@ class Run(Exchange):
         if code == 0:
             self.settle(QueryResult(monotonic(), 200, bytes(self._stdout), code=0))
         else:
-            self.settle(QueryResult(monotonic(), why=describe_exit(code, self._errors), code=code))
+            self.settle(QueryResult(monotonic(), why=describe_exit(code, self._stderr), code=code))
 
     def expire(self) -> None:
         """Report a timeout and kill the command."""
@@ -211,7 +213,7 @@ def spawn(
 
 def describe_exit(code: int, errors: bytes | bytearray) -> str:
     """Format a program's exit status and its last line of stderr."""
-    last_line = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _LONGEST)
+    last_line = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _MAX_ERROR_CHARS)
     status = f"exit code {code}" if code >= 0 else f"killed by signal {-code}"
     return f"{status}: {last_line}" if last_line else status
 
@@ -219,27 +221,27 @@ def describe_exit(code: int, errors: bytes | bytearray) -> str:
 @contextlib.contextmanager
 def new_pid_namespace() -> Iterator[None]:
     """Make the process started within this context PID 1 of a new PID namespace."""
-    home = os.open("/proc/self/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
+    own_namespace = os.open("/proc/self/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
     try:
-        if _libc.unshare(_NEW_PIDS):
+        if _libc.unshare(_CLONE_NEWPID):
             raise OSError(ctypes.get_errno(), "cannot create a PID namespace")
         try:
             yield
         finally:
-            if _libc.setns(home, _NEW_PIDS):
+            if _libc.setns(own_namespace, _CLONE_NEWPID):
                 raise OSError(
                     ctypes.get_errno(),
                     "cannot restore the agent's PID namespace after starting a command (setns failed)",
                 )
     finally:
-        os.close(home)
+        os.close(own_namespace)
 
 
 @contextlib.contextmanager
 def default_file_limit() -> Iterator[None]:
     """Lower the open-file limit to the usual default for programs started within this context."""
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILES, limits[0]), limits[1]))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILE_LIMIT, limits[0]), limits[1]))
     try:
         yield
     finally:

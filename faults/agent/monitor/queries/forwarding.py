@@ -37,40 +37,44 @@ class _Stream:
         if code not in (0, errno.EINPROGRESS):
             self._sock.close()
             raise OSError(code, "")
-        self._end = target.node, self._sock.getsockname()[1]
+        self._local_end = target.node, self._sock.getsockname()[1]
         if not target.host.startswith("127."):
-            owner.nodes.own.add(self._end)
-        owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._ready)
+            owner.nodes.own.add(self._local_end)
+        owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._on_ready)
 
     def write(self, data: bytes) -> None:
+        """Queue bytes for the node, and start sending them if the connection is established."""
         self._unsent += data
         if self._connected:
-            self._ready(0)
+            self._on_ready(0)
 
-    def _ready(self, events: int) -> None:
+    def _on_ready(self, events: int) -> None:
+        """Advance the connection or the transfer, and end the stream on an error."""
         try:
-            awaited = self._connect() or self._transfer()
+            awaited_events = self._connect() or self._transfer()
         except OSError as error:
             self._owner.end(self._number, reason_of(error, "unreachable"))
         else:
-            self._owner.loop.change(self._sock.fileno(), awaited)
+            self._owner.loop.change(self._sock.fileno(), awaited_events)
 
     def _connect(self) -> int:
+        """Advance the TCP and TLS handshakes. Return the epoll events to wait for, or 0 once connected."""
         if self._connected:
             return 0
         if code := self._sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, "")
-        awaited = self._tls.handshake() if self._tls else 0
-        self._connected = not awaited
-        return awaited
+        awaited_events = self._tls.handshake() if self._tls else 0
+        self._connected = not awaited_events
+        return awaited_events
 
     def _transfer(self) -> int:
+        """Forward received bytes to the runner, send queued ones, and return the epoll events to wait for."""
         with suppress(BlockingIOError):
             data = self._sock.recv(1 << 16)
             if not data:
                 raise OSError(errno.ECONNRESET, "")
-            part = {"offset": self._received, "octets": b64encode(data).decode()}
-            self._owner.emit({"event": "forwarded", "stream": self._number, **part})
+            chunk_fields = {"offset": self._received, "octets": b64encode(data).decode()}
+            self._owner.emit({"event": "forwarded", "stream": self._number, **chunk_fields})
             self._received += len(data)
         if self._unsent:
             with suppress(BlockingIOError):
@@ -79,7 +83,7 @@ class _Stream:
 
     def close(self) -> None:
         self._owner.loop.forget(self._sock.fileno())
-        self._owner.nodes.own.discard(self._end)
+        self._owner.nodes.own.discard(self._local_end)
         self._sock.close()
 
 
@@ -89,7 +93,7 @@ class Forwarder:
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, emit: Emit) -> None:
         self.loop, self.nodes, self.emit = loop, nodes, emit
         self._streams: dict[int, _Stream] = {}
-        nodes.on_change(self._replaced)
+        nodes.on_change(self._on_nodes_changed)
 
     def forward(self, fields: Mapping[str, Any]) -> None:
         """Handle a ``forward`` request: ``open`` a connection, send ``octets``, or ``close`` it."""
@@ -113,8 +117,11 @@ class Forwarder:
             self._streams.pop(number).close()
         self.emit({"event": "forwarded", "stream": number, "why": why})
 
-    def _replaced(self, names: frozenset[str]) -> None:
-        for number in [n for n, stream in self._streams.items() if stream.node in names]:
+    def _on_nodes_changed(self, names: frozenset[str]) -> None:
+        """End the connections of nodes whose namespace or address has changed."""
+        for number in [
+            stream_number for stream_number, stream in self._streams.items() if stream.node in names
+        ]:
             self.end(number, "reset")
 
     def close(self) -> None:

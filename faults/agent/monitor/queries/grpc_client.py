@@ -20,6 +20,7 @@ class _Call(Exchange):
     connection: _GrpcConnection | None = None
 
     def expire(self) -> None:
+        """Time the call out. A stream that is still delivering messages gets the outcome ``ENDLESS``."""
         if self.connection is not None and self.connection.current is self and self.connection.is_streaming:
             self.connection.fail(ENDLESS)
         super().expire()
@@ -32,9 +33,11 @@ class _GrpcConnection(Connection):
 
     @property
     def is_streaming(self) -> bool:
+        """Whether the current call is a stream that has delivered a message."""
         return self.current is not None and self.current.question.is_stream and bool(self._session.messages)
 
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
+        """Start a call on this idle connection, connecting first if necessary."""
         assert isinstance(exchange, _Call)
         self.current, exchange.connection = exchange, self
         self._session.start(exchange.question)
@@ -48,6 +51,7 @@ class _GrpcConnection(Connection):
         return bool(self._session.headers)
 
     def _take(self, data: bytes) -> None:
+        """Feed received bytes to the session, complete the call if it has ended, and send any output."""
         session, exchange = self._session, self.current
         try:
             session.feed(data)
@@ -58,8 +62,8 @@ class _GrpcConnection(Connection):
             session.cancel(Outcome())  # an abandoned stream may never end
         self._unsent += session.output()
         if exchange is not None and session.outcome is not None:
-            keep = not session.is_closing and not exchange.question.once
-            self._complete(QueryResult(monotonic(), *session.outcome), keep)
+            keep_alive = not session.is_closing and not exchange.question.once
+            self._complete(QueryResult(monotonic(), *session.outcome), keep_alive)
         elif not data or session.is_refused or (session.is_closing and exchange is None):
             self._broken("reset")
         if self._unsent:

@@ -64,10 +64,10 @@ class GrpcSession:
 
     def __init__(self) -> None:
         settings = struct.pack(">HIHI", _ENABLE_PUSH, 0, _INITIAL_WINDOW_SIZE, _RECEIVE_WINDOW)
-        self._out = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, settings))
-        self._out += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", _RECEIVE_WINDOW))
-        self._in, self._block, self._decoder = b"", b"", hpack.HeaderDecoder()
-        self._block_flags = self._received = 0
+        self._output = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, settings))
+        self._output += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", _RECEIVE_WINDOW))
+        self._partial_frame, self._header_block, self._decoder = b"", b"", hpack.HeaderDecoder()
+        self._header_flags = self._unacknowledged_bytes = 0
         self._window = self._initial_window = _DEFAULT_WINDOW
         self.is_established = False
         self.is_closing = False
@@ -79,7 +79,7 @@ class GrpcSession:
         self._reset_call()
 
     def _reset_call(self) -> None:
-        self._unsent, self._data, self._size = b"", bytearray(), 0
+        self._unsent, self._partial_message, self._response_bytes = b"", bytearray(), 0
         self._stream_window = self._initial_window
         self.headers: dict[str, str] = {}
         self.messages: list[bytes] = []
@@ -93,48 +93,51 @@ class GrpcSession:
             return
         self._stream += 2
         block = hpack.encode(query.headers)
-        for at in range(0, len(block), _MAX_FRAME):
-            flags = END_HEADERS if at + _MAX_FRAME >= len(block) else 0
-            self._out += frame(CONTINUATION if at else HEADERS, flags, self._stream, block[at:][:_MAX_FRAME])
+        for offset in range(0, len(block), _MAX_FRAME):
+            flags = END_HEADERS if offset + _MAX_FRAME >= len(block) else 0
+            self._output += frame(
+                CONTINUATION if offset else HEADERS, flags, self._stream, block[offset:][:_MAX_FRAME]
+            )
         self._unsent = query.data
 
     def output(self) -> bytes:
         """Take the bytes to send, with as much of the request as flow control allows."""
         while (size := min(len(self._unsent), self._window, self._stream_window, _MAX_FRAME)) > 0:
             part, self._unsent = self._unsent[:size], self._unsent[size:]
-            self._out += frame(DATA, 0 if self._unsent else END_STREAM, self._stream, part)
+            self._output += frame(DATA, 0 if self._unsent else END_STREAM, self._stream, part)
             self._window -= size
             self._stream_window -= size
-        data, self._out = bytes(self._out), bytearray()
+        data, self._output = bytes(self._output), bytearray()
         return data
 
     def cancel(self, outcome: Outcome) -> None:
         """End the call before the server does."""
-        self._out += frame(RST_STREAM, 0, self._stream, struct.pack(">I", _CANCEL))
+        self._output += frame(RST_STREAM, 0, self._stream, struct.pack(">I", _CANCEL))
         self._unsent, self.outcome = b"", outcome
 
     def feed(self, received: bytes) -> None:
         """Take bytes from the server. Raises MalformedResponse."""
-        data, at = self._in + received, 0
-        while len(data) - at >= _FRAME_HEADER_BYTES:
-            head, flags, stream = struct.unpack_from(">IBI", data, at)
-            size, kind = head >> 8, head & 255
+        data, offset = self._partial_frame + received, 0
+        while len(data) - offset >= _FRAME_HEADER_BYTES:
+            size_and_type, flags, stream = struct.unpack_from(">IBI", data, offset)
+            size, kind = size_and_type >> 8, size_and_type & 255
             if size > _MAX_FRAME or not (self.is_established or kind == SETTINGS):
                 raise MalformedResponse(NOT_GRPC)
-            end = at + _FRAME_HEADER_BYTES + size
+            end = offset + _FRAME_HEADER_BYTES + size
             if end > len(data):
                 break
             try:
                 self._take_frame(kind, flags, stream & 0x7FFFFFFF, data[end - size : end])
             except (struct.error, IndexError, zlib.error):
                 raise MalformedResponse("its gRPC response is malformed") from None
-            at = end
-        self._in = data[at:]
+            offset = end
+        self._partial_frame = data[offset:]
 
     def _take_frame(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
+        """Dispatch one HTTP/2 frame by its type and stream."""
         is_current = stream == self._stream and self.outcome is None
         if kind == DATA:
-            self._replenish(len(payload))
+            self._replenish_window(len(payload))
         if kind in (DATA, HEADERS) and flags & PADDED:
             payload = payload[1 : len(payload) - payload[0]]
         if kind in (HEADERS, CONTINUATION):
@@ -150,74 +153,88 @@ class GrpcSession:
         elif is_current and kind == RST_STREAM:
             self._unsent, self.outcome = b"", Outcome(503, why="UNAVAILABLE: the server reset the stream")
 
-    def _replenish(self, size: int) -> None:
-        self._received += size
-        if self._received >= _RECEIVE_WINDOW // 2:
-            self._out += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", self._received))
-            self._received = 0
+    def _replenish_window(self, size: int) -> None:
+        """Count received data, and extend the connection's receive window once half of it is used."""
+        self._unacknowledged_bytes += size
+        if self._unacknowledged_bytes >= _RECEIVE_WINDOW // 2:
+            self._output += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", self._unacknowledged_bytes))
+            self._unacknowledged_bytes = 0
 
     def _take_control(self, kind: int, flags: int, payload: bytes) -> None:
+        """Handle a frame about the whole connection: SETTINGS, PING, WINDOW_UPDATE or GOAWAY."""
         if kind == SETTINGS and not flags & ACK:
             window = dict(struct.iter_unpack(">HI", payload)).get(_INITIAL_WINDOW_SIZE, self._initial_window)
             self._stream_window += window - self._initial_window
             self._initial_window, self.is_established = window, True
-            self._out += frame(SETTINGS, ACK, 0)
+            self._output += frame(SETTINGS, ACK, 0)
             if self._query is not None and not self._query.data:
                 self.outcome = Outcome(why=SCHEMA_PENDING)
         elif kind == PING and not flags & ACK:
-            self._out += frame(PING, ACK, 0, payload)
+            self._output += frame(PING, ACK, 0, payload)
         elif kind == WINDOW_UPDATE:
             self._window += struct.unpack(">I", payload)[0]
         elif kind == GOAWAY:
             self.is_closing, self.is_refused = True, struct.unpack_from(">I", payload)[0] < self._stream
 
     def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:
+        """Collect a header block. Once it is complete, decode it, and finish the call if it ends the call."""
         if kind == HEADERS:
-            self._block, self._block_flags = payload[5:] if flags & PRIORITY else payload, flags
+            self._header_block, self._header_flags = payload[5:] if flags & PRIORITY else payload, flags
         else:
-            self._block += payload
-        if len(self._block) > _MAX_HEADERS:
+            self._header_block += payload
+        if len(self._header_block) > _MAX_HEADERS:
             raise MalformedResponse("too large")
         if flags & END_HEADERS:
-            headers = self._decoder.decode(self._block)  # also those of a cancelled call fill the table
+            headers = self._decoder.decode(
+                self._header_block
+            )  # also those of a cancelled call fill the table
             if is_current:
                 self.headers.update(headers)
-                if self._block_flags & END_STREAM or self.headers.get(":status") != "200":
-                    self._finish(is_open=not self._block_flags & END_STREAM)
+                if self._header_flags & END_STREAM or self.headers.get(":status") != "200":
+                    self._finish(is_open=not self._header_flags & END_STREAM)
 
     def _take_data(self, payload: bytes) -> None:
+        """Split response data into gRPC messages. Cancel the call at the size or message limit."""
         assert self._query is not None
-        self._data += payload
-        while self.outcome is None and len(self._data) >= _MESSAGE_HEADER_BYTES:
-            is_compressed, size = struct.unpack_from(">BI", self._data)
+        self._partial_message += payload
+        while self.outcome is None and len(self._partial_message) >= _MESSAGE_HEADER_BYTES:
+            is_compressed, size = struct.unpack_from(">BI", self._partial_message)
             end = _MESSAGE_HEADER_BYTES + size
-            if self._size + end <= MAX_BODY:
-                if len(self._data) < end:
+            if self._response_bytes + end <= MAX_BODY:
+                if len(self._partial_message) < end:
                     return
-                message, self._data[:end] = bytes(self._data[_MESSAGE_HEADER_BYTES:end]), b""
+                message, self._partial_message[:end] = (
+                    bytes(self._partial_message[_MESSAGE_HEADER_BYTES:end]),
+                    b"",
+                )
                 if is_compressed:  # gzip or deflate
                     message = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(message, MAX_BODY)
                 self.messages.append(message)
                 size = len(message)
-            self._size += _MESSAGE_HEADER_BYTES + size
-            if self._size > MAX_BODY:
+            self._response_bytes += _MESSAGE_HEADER_BYTES + size
+            if self._response_bytes > MAX_BODY:
                 self.cancel(Outcome(why="too large"))
             elif len(self.messages) == self._query.messages:
                 self.cancel(self._success())
 
     def _success(self) -> Outcome:
-        return Outcome(200, json.dumps([b64encode(one).decode() for one in self.messages]).encode())
+        return Outcome(200, json.dumps([b64encode(message).decode() for message in self.messages]).encode())
 
     def _finish(self, is_open: bool = False) -> None:
-        code, status = self.headers.get("grpc-status"), self.headers.get(":status", "")
-        if code == "0" and not self._data:
+        """Set the call's outcome from its gRPC and HTTP statuses.
+
+        ``is_open`` means that the server has not ended the stream, which must therefore be reset.
+        """
+        grpc_status, http_status = self.headers.get("grpc-status"), self.headers.get(":status", "")
+        if grpc_status == "0" and not self._partial_message:
             outcome = self._success()
-        elif code not in (None, "0"):
-            outcome = _failure(str(code), self.headers.get("grpc-message", ""))
-        elif len(status) == 3 and status[0] in "345" and status.isdecimal():  # from a proxy
+        elif grpc_status not in (None, "0"):
+            outcome = _failure(str(grpc_status), self.headers.get("grpc-message", ""))
+        elif len(http_status) == 3 and http_status[0] in "345" and http_status.isdecimal():  # from a proxy
             # Its 404 is about the method, and must not read as an absent block.
             outcome = Outcome(
-                501 if status == "404" else int(status), why="" if status == "429" else NOT_GRPC
+                501 if http_status == "404" else int(http_status),
+                why="" if http_status == "429" else NOT_GRPC,
             )
         else:
             outcome = Outcome(500, why="INTERNAL: the response is incomplete")
@@ -227,6 +244,7 @@ class GrpcSession:
 
 
 def _failure(code: str, details: str) -> Outcome:
+    """Convert a gRPC error status to an outcome with the equivalent HTTP status."""
     name, status = _CODES.get(code, ("UNKNOWN", 500))
     # Absent blocks and rate limits are recognized by their bare status.
     return Outcome(status, why="" if status in (404, 429) else f"{name}: {unquote(details)[:_MAX_DETAILS]}")

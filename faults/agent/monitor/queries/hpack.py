@@ -45,29 +45,30 @@ _HUFFMAN = dict(_huffman_codes())
 
 def _decode_huffman(data: bytes) -> str:
     """Decode a string up to its first character that is not printable ASCII."""
-    text, code = [], 1
+    text, code = [], 1  # the leading 1 bit marks the code's length
     for byte in data:
         for shift in range(7, -1, -1):
             code = code << 1 | byte >> shift & 1
             if code in _HUFFMAN:
                 text.append(_HUFFMAN[code])
                 code = 1
-        if code >> 20:
+        if code >> 20:  # longer than any code in the table
             break
     return "".join(text)
 
 
 def encode(headers: Iterable[Header]) -> bytes:
     """Encode ASCII headers as literals, which leave the server's table unchanged."""
-    return b"".join(b"\0" + _literal(name) + _literal(value) for name, value in headers)
+    return b"".join(b"\0" + _encode_string(name) + _encode_string(value) for name, value in headers)
 
 
-def _literal(text: str) -> bytes:
-    length, rest = [min(len(text), 127)], len(text) - 127
-    while rest >= 128:
-        length.append(rest & 127 | 128)
-        rest >>= 7
-    return bytes(length + [rest] * (rest >= 0)) + text.encode()
+def _encode_string(text: str) -> bytes:
+    """Encode a string without Huffman coding, after its length as an integer with a 7-bit prefix."""
+    length_bytes, remainder = [min(len(text), 127)], len(text) - 127
+    while remainder >= 128:
+        length_bytes.append(remainder & 127 | 128)
+        remainder >>= 7
+    return bytes(length_bytes + [remainder] * (remainder >= 0)) + text.encode()
 
 
 class HeaderDecoder:
@@ -80,28 +81,32 @@ class HeaderDecoder:
         """Return the headers of a block. Raises MalformedResponse."""
         data, headers = iter(block), []
         try:
-            for first in data:
-                if first & 0x80:
-                    headers.append(self._entry(_integer(first, 0x7F, data)))
-                elif first & 0xE0 == 0x20:  # a new table size
-                    _integer(first, 0x1F, data)
-                else:
-                    index = _integer(first, 0x3F if first & 0x40 else 0x0F, data)
-                    headers.append((self._entry(index)[0] if index else _string(data), _string(data)))
-                    if first & 0x40:
+            for first_byte in data:
+                if first_byte & 0x80:  # the name and value are in the table
+                    headers.append(self._table_entry(_decode_integer(first_byte, 0x7F, data)))
+                elif first_byte & 0xE0 == 0x20:  # a new table size
+                    _decode_integer(first_byte, 0x1F, data)
+                else:  # a literal value, and a name that is literal if its index is 0
+                    index = _decode_integer(first_byte, 0x3F if first_byte & 0x40 else 0x0F, data)
+                    headers.append(
+                        (self._table_entry(index)[0] if index else _decode_string(data), _decode_string(data))
+                    )
+                    if first_byte & 0x40:  # add it to the table
                         self._table.appendleft(headers[-1])
         except (StopIteration, IndexError):
             raise MalformedResponse("its HTTP/2 headers are malformed") from None
         return dict(headers)
 
-    def _entry(self, index: int) -> Header:
+    def _table_entry(self, index: int) -> Header:
+        """Return the header at an index of the static or dynamic table; empty for irrelevant static ones."""
         if index > _STATIC_ENTRIES:
             return self._table[index - _STATIC_ENTRIES - 1]
         return (":status", _STATUSES[index]) if index in _STATUSES else ("", "")
 
 
-def _integer(first: int, mask: int, data: Iterator[int]) -> int:
-    value = first & mask
+def _decode_integer(first_byte: int, mask: int, data: Iterator[int]) -> int:
+    """Decode an integer that starts in the ``mask`` bits of a byte and may continue, 7 bits per byte."""
+    value = first_byte & mask
     if value < mask:
         return value
     for shift in range(0, 28, 7):
@@ -112,7 +117,8 @@ def _integer(first: int, mask: int, data: Iterator[int]) -> int:
     raise IndexError
 
 
-def _string(data: Iterator[int]) -> str:
-    first = next(data)
-    text = bytes([next(data) for _ in range(_integer(first, 0x7F, data))])
-    return _decode_huffman(text) if first & 0x80 else text.decode("latin-1")
+def _decode_string(data: Iterator[int]) -> str:
+    """Decode a length-prefixed string, which is Huffman-coded if its first bit is set."""
+    first_byte = next(data)
+    text = bytes([next(data) for _ in range(_decode_integer(first_byte, 0x7F, data))])
+    return _decode_huffman(text) if first_byte & 0x80 else text.decode("latin-1")

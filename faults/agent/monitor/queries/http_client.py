@@ -21,7 +21,7 @@ from faults.agent.reply import Refused
 
 STUCK_S = 5.0
 """The age at which an abandoned request's connection is closed. Until then, a repeat is queued."""
-_MOST_CONNECTIONS = 32  # per endpoint
+_MAX_CONNECTIONS = 32  # per endpoint
 
 
 class Connection:
@@ -53,6 +53,7 @@ class Connection:
             self._send()
 
     def _connect(self, node: WatchedNode) -> None:
+        """Open a socket in the node's namespace and start connecting. An error fails the request."""
         _, host, port, tls = self.place
         try:
             family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -74,6 +75,7 @@ class Connection:
         self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
 
     def _ready(self, events: int) -> None:
+        """Handle socket readiness: complete the TCP and TLS handshakes, then receive or send."""
         if self.sock is None:
             return
         if not self._connected:
@@ -84,12 +86,12 @@ class Connection:
                 self.fail(REASONS.get(code, "unreachable"))
                 return
             try:
-                awaited = self._handshake() if self._handshake else 0
+                awaited_events = self._handshake() if self._handshake else 0
             except OSError as error:
                 self.fail(reason_of(error))
                 return
-            self._connected = not awaited
-            self._fetcher.loop.change(self.sock.fileno(), awaited or select.EPOLLIN)
+            self._connected = not awaited_events
+            self._fetcher.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
             self._send()
         elif events & ~select.EPOLLOUT:
             self._receive()
@@ -97,6 +99,7 @@ class Connection:
             self._send()
 
     def _send(self) -> None:
+        """Send as much of the request as possible, and watch for writability while any remains."""
         if self.sock is None or not self._connected:
             return
         try:
@@ -108,8 +111,8 @@ class Connection:
             return
         if bool(self._unsent) != self._blocked:
             self._blocked = bool(self._unsent)
-            more = select.EPOLLOUT if self._unsent else 0
-            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | more)
+            write_event = select.EPOLLOUT if self._unsent else 0
+            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | write_event)
 
     def _receive(self) -> None:
         assert self.sock is not None
@@ -134,23 +137,25 @@ class Connection:
             self.fail(str(error))
             return
         if complete:
-            answer = self._response
-            why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
-            keep = answer.keep and bool(data) and not self._unsent and not exchange.question.once
-            self._complete(QueryResult(monotonic(), answer.status, answer.body, why), keep)
+            response = self._response
+            redirect_note = f"it redirects to {response.elsewhere}" if response.elsewhere else ""
+            keep_alive = response.keep and bool(data) and not self._unsent and not exchange.question.once
+            self._complete(
+                QueryResult(monotonic(), response.status, response.body, redirect_note), keep_alive
+            )
         elif not data:
             self._broken("reset")
 
-    def _complete(self, result: QueryResult, keep: bool) -> None:
+    def _complete(self, result: QueryResult, keep_alive: bool) -> None:
         """Deliver the response to the current request, and send the queued request."""
-        exchange, following = self.current, self.next
+        exchange, queued = self.current, self.next
         assert exchange is not None
         self._used, self.current, self.next = True, None, None
-        if not keep:
+        if not keep_alive:
             self.close()
         exchange.settle(result)
-        if following is not None:
-            self._fetcher.submit(following)
+        if queued is not None:
+            self._fetcher.submit(queued)
 
     def _has_response(self) -> bool:
         return self._response.begun
@@ -159,23 +164,23 @@ class Connection:
         """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
         if self._used and not self._has_response() and self.current is not None:
             exchange, self.current = self.current, None
-            following, self.next = self.next, None
+            queued, self.next = self.next, None
             self.close()
             self._fetcher.submit(exchange)
-            if following is not None:
-                self._fetcher.submit(following)
+            if queued is not None:
+                self._fetcher.submit(queued)
         else:
             self.fail(why)
 
     def fail(self, why: str) -> None:
         """Close the connection, fail the current request and resubmit the queued request."""
         exchange, self.current = self.current, None
-        following, self.next = self.next, None
+        queued, self.next = self.next, None
         self.close()
         if exchange is not None:
             exchange.settle(QueryResult(monotonic(), why=why))
-        if following is not None:
-            self._fetcher.submit(following)
+        if queued is not None:
+            self._fetcher.submit(queued)
 
     def close(self) -> None:
         """Close the connection and remove it from the pool."""
@@ -216,7 +221,7 @@ class HttpClient:
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self.loop, self.nodes = loop, nodes
-        self._idle: dict[Endpoint, list[Connection]] = {}
+        self._pool: dict[Endpoint, list[Connection]] = {}
         nodes.on_change(self._replaced)
 
     def ask(self, asked: HttpQuery, done: Callable[[QueryResult], None]) -> Exchange:
@@ -238,37 +243,38 @@ class HttpClient:
             exchange.settle(QueryResult(monotonic(), why="unreachable"))
             return
         endpoint = exchange.question.endpoint
-        kept = self._idle.setdefault(endpoint, [])
-        for connection in [c for c in kept if c.lost]:
+        connections = self._pool.setdefault(endpoint, [])
+        for connection in [pooled for pooled in connections if pooled.lost]:
             connection.close()
-        for connection in () if exchange.question.once else kept:
+        for connection in () if exchange.question.once else connections:
             if connection.current is None:
                 connection.ask(node, exchange)
                 return
             if connection.has_abandoned_request(exchange.question):
                 connection.next = exchange
                 return
-        if len(kept) >= _MOST_CONNECTIONS:
+        if len(connections) >= _MAX_CONNECTIONS:
             exchange.settle(QueryResult(monotonic(), why="timeout"))
             return
         connection = self.connection_type(self, endpoint)
-        kept.append(connection)
+        connections.append(connection)
         connection.ask(node, exchange)
 
     def forget(self, connection: Connection) -> None:
         """Remove a closed connection from the pool."""
-        kept = self._idle.get(connection.place, [])
-        if connection in kept:
-            kept.remove(connection)
+        connections = self._pool.get(connection.place, [])
+        if connection in connections:
+            connections.remove(connection)
 
     def _replaced(self, names: frozenset[str]) -> None:
-        for endpoint, kept in list(self._idle.items()):
+        """Fail the requests and close the connections of nodes whose namespace or address has changed."""
+        for endpoint, connections in list(self._pool.items()):
             if endpoint[0] in names:
-                for connection in list(kept):
+                for connection in list(connections):
                     if connection.next is not None:
                         connection.next.settle(QueryResult(monotonic(), why="reset"))
                     connection.fail("reset")
 
     def close(self) -> None:
         """Close all connections."""
-        self._replaced(frozenset(endpoint[0] for endpoint in self._idle))
+        self._replaced(frozenset(endpoint[0] for endpoint in self._pool))

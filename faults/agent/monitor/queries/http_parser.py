@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 MAX_BODY = 1 << 20
 MAX_HEAD = 1 << 15
-_MOST_SIZE = 1024  # maximum length of a chunk-size line
+_MAX_CHUNK_LINE = 1024  # maximum length of a chunk-size line
 
 _STATUS = re.compile(rb"http/1\.([01]) (\d{3})(?: [^\r\n]*)?\r\n")
 _LENGTH = re.compile(rb"\r\ncontent-length:[ \t]*([0-9]{1,15})[ \t]*(?=\r\n)")
@@ -38,6 +38,7 @@ def _read_head(raw_head: bytes) -> _Head:
     """Parse a header block. Cached, because headers often repeat. Raises MalformedResponse."""
     head = raw_head.lower()
     status_line = _STATUS.match(head)
+    # An invalid status line is rejected like 101 Switching Protocols.
     status = int(status_line[2]) if status_line else 101
     if status == 101:
         raise MalformedResponse("not an HTTP response")
@@ -47,27 +48,30 @@ def _read_head(raw_head: bytes) -> _Head:
         head, status, newer=status_line is not None and status_line[1] == b"1"
     )
     location = _LOCATION.search(raw_head) if status // 100 == 3 else None
-    for packed in _ENCODING.findall(head):
-        if packed != b"identity":
+    for encoding in _ENCODING.findall(head):
+        if encoding != b"identity":
             raise MalformedResponse(
-                f"the response is compressed with {packed.decode(errors='replace')}, which was not requested"
+                f"the response is compressed with {encoding.decode(errors='replace')}, which was not requested"
             )
     return _Head(status, length, chunked, keep_alive, location[1].decode() if location else "")
 
 
 def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool, bool]:
-    """Return the content length, whether the body is chunked, and whether keep-alive applies."""
+    """Return the content length, whether the body is chunked, and whether keep-alive applies.
+
+    ``newer`` means HTTP/1.1, in which keep-alive is the default.
+    """
     lengths, codings = set(_LENGTH.findall(head)), _CODING.findall(head)
     if head.count(b"\r\ncontent-length") > len(lengths) or len(lengths) > 1 or (lengths and codings):
         raise MalformedResponse("the HTTP response has an ambiguous length")
     connection = b",".join(_CONNECTION.findall(head))
-    keep = b"close" not in connection if newer else b"keep-alive" in connection
+    keep_alive = b"close" not in connection if newer else b"keep-alive" in connection
     if status in (204, 304):
-        return 0, False, keep
+        return 0, False, keep_alive
     if codings and codings != [b"chunked"]:
         raise MalformedResponse("unknown transfer coding")
     length = int(lengths.pop()) if lengths else None
-    return length, bool(codings), keep and (length is not None or bool(codings))
+    return length, bool(codings), keep_alive and (length is not None or bool(codings))
 
 
 class Response:
@@ -104,14 +108,14 @@ class Response:
         """Parse more bytes and return whether the response is complete. Raises MalformedResponse."""
         self._data = self._data + data if self._data else data
         while not self._in_body:
-            if not self._head():
+            if not self._consume_head():
                 return False
         if self._chunked:
-            return self._chunks()
+            return self._consume_chunks()
         self._body.append(self._data)
         self._size += len(self._data)
         self._data = b""
-        self._bounded(self._size)
+        self._check_size(self._size)
         if self._left is None or self._size < self._left:
             return False
         if self._size > self._left:
@@ -128,11 +132,11 @@ class Response:
         self.body, self._data = body, b""
         return True
 
-    def _bounded(self, size: int) -> None:
+    def _check_size(self, size: int) -> None:
         if size > self._max_bytes:
             raise MalformedResponse("too large")
 
-    def _head(self) -> bool:
+    def _consume_head(self) -> bool:
         """Consume the header block if it is complete. Discard interim (1xx) responses."""
         end = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
         if end < 0:
@@ -145,20 +149,20 @@ class Response:
         if head.status < 200:
             return bool(self._data)
         if head.length is not None:
-            self._bounded(head.length)
+            self._check_size(head.length)
         self._left, self._chunked, self.keep, self.elsewhere = head[1:]
         self._in_body = True
         return True
 
-    def _chunks(self) -> bool:
+    def _consume_chunks(self) -> bool:
         """Move whole chunks from the data to the body; True after the last one and its trailer."""
         data, offset = self._data, 0
-        while (size := _CHUNK.match(data, offset)) is not None:
-            length, start = int(size[1], 16), size.end()
-            self._bounded(self._size + length)
+        while (size_line := _CHUNK.match(data, offset)) is not None:
+            length, start = int(size_line[1], 16), size_line.end()
+            self._check_size(self._size + length)
             if length == 0:
                 self._data = data[offset:]
-                return self._trailer(start - offset)
+                return self._consume_trailer(start - offset)
             if len(data) < start + length + 2:
                 break
             if data[start + length : start + length + 2] != b"\r\n":
@@ -167,17 +171,18 @@ class Response:
             self._size += length
             offset = start + length + 2
         self._data = data = data[offset:]
-        if size is None and (b"\n" in data[:_MOST_SIZE] or len(data) >= _MOST_SIZE):
+        if size_line is None and (b"\n" in data[:_MAX_CHUNK_LINE] or len(data) >= _MAX_CHUNK_LINE):
             raise MalformedResponse("an HTTP chunk has no valid size")
         return False
 
-    def _trailer(self, start: int) -> bool:
-        rest = self._data[start:]
-        stop = 2 if rest.startswith(b"\r\n") else rest.find(b"\r\n\r\n") + 4
-        if stop == 3:  # no terminator yet
-            if len(rest) > MAX_HEAD:
+    def _consume_trailer(self, start: int) -> bool:
+        """Complete a chunked response if its trailer, which begins at ``start``, has fully arrived."""
+        trailer = self._data[start:]
+        trailer_end = 2 if trailer.startswith(b"\r\n") else trailer.find(b"\r\n\r\n") + 4
+        if trailer_end == 3:  # no terminator yet
+            if len(trailer) > MAX_HEAD:
                 raise MalformedResponse("too large")
             return False
-        if len(rest) > stop:
+        if len(trailer) > trailer_end:
             raise MalformedResponse("the HTTP response is longer than declared")
         return self._complete(b"".join(self._body))

@@ -29,7 +29,7 @@ SCHEMA_PENDING = f"{INVALID_CALL}the service's types are not loaded yet"
 """The outcome of a gRPC query that could connect, but has no request message yet."""
 NOT_SENT = "not sent: "
 """The prefix of the outcome of a query that is ``pending``, which is no evidence either."""
-_MOST_HEIGHT = 100  # characters
+_MAX_HEIGHT_CHARS = 100  # characters
 
 
 @dataclass(frozen=True)
@@ -149,20 +149,20 @@ class Entry:
     def __init__(self, described: Mapping[str, Any]) -> None:
         if not isinstance(described, Mapping):
             raise Refused(f"a query must be a mapping, not {described!r}")
-        self.node = _text(described, "node")
-        self.key = _text(described, "key", self.node)
-        self.every = _seconds(described, "every", self.node)
-        self.timeout = _seconds(described, "timeout", self.node)
-        self._keep = tuple(w.encode() for w in _string_list(described, "keep", self.node))
+        self.node = _string_field(described, "node")
+        self.key = _string_field(described, "key", self.node)
+        self.every = _seconds_field(described, "every", self.node)
+        self.timeout = _seconds_field(described, "timeout", self.node)
+        self._keep = tuple(prefix.encode() for prefix in _string_list(described, "keep", self.node))
         self._described = described
         self._request_fields = {
-            k: described.get(k) for k in ("path", "post", "body", "command") if k in described
+            field: described.get(field) for field in ("path", "post", "body", "command") if field in described
         }
         self.by_height = HEIGHT in json.dumps(self._request_fields)
         """Whether the query is sent only when a height is supplied."""
         self.seldom = self.by_height or self.every is not None
         """Whether the query may skip rounds."""
-        self.question = self.of(0) if self.by_height else self._read(described)
+        self.question = self.of(0) if self.by_height else self._parse_query(described)
 
     @property
     def is_incomplete(self) -> bool:
@@ -172,9 +172,13 @@ class Entry:
 
     def of(self, height: int | str, call: Mapping[str, Any] | None = None) -> Query:
         """Return the query with this height, which ``call`` has serialized for gRPC. Raises Refused."""
-        if isinstance(height, bool) or not isinstance(height, (int, str)) or len(str(height)) > _MOST_HEIGHT:
+        if (
+            isinstance(height, bool)
+            or not isinstance(height, (int, str))
+            or len(str(height)) > _MAX_HEIGHT_CHARS
+        ):
             raise Refused(f"{self.key}: {height!r} is not a height")
-        return self._read(
+        return self._parse_query(
             {**self._described, **substitute_height(self._request_fields, height), **(call or {})}
         )
 
@@ -188,7 +192,8 @@ class Entry:
             return body
         return b"\n".join([line for line in body.split(b"\n") if line.startswith(self._keep)])
 
-    def _read(self, described: Mapping[str, Any]) -> Query:
+    def _parse_query(self, described: Mapping[str, Any]) -> Query:
+        """Build the kind of query that the fields describe; HTTP by default. Raises Refused."""
         if described.get("pending"):
             return PendingQuery(self.node, f"{NOT_SENT}{described['pending']}")
         if described.get("command") is not None:
@@ -209,26 +214,29 @@ def substitute_height(value: Any, height: int | str) -> Any:
     if isinstance(value, str):
         return height if value == HEIGHT else value.replace(HEIGHT, str(height))
     if isinstance(value, Mapping):
-        return {k: substitute_height(v, height) for k, v in value.items()}
-    return [substitute_height(v, height) for v in value] if isinstance(value, list) else value
+        return {key: substitute_height(item, height) for key, item in value.items()}
+    return [substitute_height(item, height) for item in value] if isinstance(value, list) else value
 
 
 def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     """Parse ``{"command", "env", "cwd"}``. Raises Refused."""
-    words = described["command"]
-    if not isinstance(words, list) or not words or words[0] == "":
+    argv = described["command"]
+    if not isinstance(argv, list) or not argv or argv[0] == "":
         raise Refused(f"node {node}: 'command' must be a list: a program and its arguments")
-    if any(not isinstance(w, (str, int)) or "\0" in str(w) for w in words):  # a height is a number
+    if any(
+        not isinstance(argument, (str, int)) or "\0" in str(argument) for argument in argv
+    ):  # a height is a number
         raise Refused(f"node {node}: 'command' must be a list of strings")
     env = described.get("env") or {}
     if not isinstance(env, Mapping) or any(
-        not isinstance(v, str) or "\0" in k + v or "=" in k or not k for k, v in env.items()
+        not isinstance(value, str) or "\0" in name + value or "=" in name or not name
+        for name, value in env.items()
     ):
         raise Refused(f"node {node}: 'env' must map names to strings")
     cwd = described.get("cwd")
     if cwd is not None and not (isinstance(cwd, str) and os.path.isabs(cwd) and "\0" not in cwd):
         raise Refused(f"node {node}: 'cwd' must be an absolute path")
-    return NodeCommand(node, tuple(map(str, words)), dict(env), cwd)
+    return NodeCommand(node, tuple(map(str, argv)), dict(env), cwd)
 
 
 def read_request(
@@ -237,12 +245,14 @@ def read_request(
     """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers", "tls"}``.
 
     ``post`` is sent as JSON, ``body`` as text. ``protocol`` is offered by ALPN. Raises Refused.
+
+    ``most`` is the maximum response size in bytes, or None for the default.
     """
     port, path = described.get("port"), str(described.get("path") or "/")
     host = str(described.get("host") or "127.0.0.1")
     if isinstance(port, bool) or not isinstance(port, int) or not 0 < port < 65536:
         raise Refused(f"node {node}: {port!r} is not a port")
-    if not path.startswith("/") or any(c <= " " or c > "~" for c in path):
+    if not path.startswith("/") or any(character <= " " or character > "~" for character in path):
         raise Refused(f"node {node}: {path!r} is not a path")
     if not is_address(host):
         raise Refused(f"node {node}: the host must be an IP address, not {host!r}")
@@ -251,31 +261,38 @@ def read_request(
         from faults.agent.monitor.queries.tls import read_tls
 
         tls = read_tls(described["tls"], protocol)
-    name = (tls.server_name if tls else "") or host
-    lines = {"Host": f"[{name}]:{port}" if ":" in name else f"{name}:{port}", "Accept": "*/*"}
-    lines["Accept-Encoding"] = "identity"  # compression is not supported
-    body, sends = b"", "post" in described or described.get("body") is not None
+    server_name = (tls.server_name if tls else "") or host
+    header_fields = {
+        "Host": f"[{server_name}]:{port}" if ":" in server_name else f"{server_name}:{port}",
+        "Accept": "*/*",
+    }
+    header_fields["Accept-Encoding"] = "identity"  # compression is not supported
+    body, has_body = b"", "post" in described or described.get("body") is not None
     if "post" in described:
         body = json.dumps(described["post"]).encode()
-        lines["Content-Type"] = "application/json"
-    elif sends:
+        header_fields["Content-Type"] = "application/json"
+    elif has_body:
         body = str(described["body"]).encode()
-    if sends:
-        lines["Content-Length"] = str(len(body))
-    headers = described.get("headers") or {}
-    if not isinstance(headers, Mapping):
+    if has_body:
+        header_fields["Content-Length"] = str(len(body))
+    custom_headers = described.get("headers") or {}
+    if not isinstance(custom_headers, Mapping):
         raise Refused(f"node {node}: 'headers' must map names to strings")
-    header_names = {str(k).lower() for k in headers}
-    lines = {k: v for k, v in lines.items() if k.lower() not in header_names} | {
-        str(k): str(v) for k, v in headers.items()
-    }
-    head = "".join(f"{k}: {v}\r\n" for k, v in lines.items())
-    if not head.isascii() or head.count("\n") != len(lines) or head.count("\r") != len(lines):
+    custom_names = {str(header).lower() for header in custom_headers}
+    header_fields = {
+        header: value for header, value in header_fields.items() if header.lower() not in custom_names
+    } | {str(header): str(value) for header, value in custom_headers.items()}
+    header_text = "".join(f"{header}: {value}\r\n" for header, value in header_fields.items())
+    if (
+        not header_text.isascii()
+        or header_text.count("\n") != len(header_fields)
+        or header_text.count("\r") != len(header_fields)
+    ):
         raise Refused(f"node {node}: each header must be a single line of plain text")
-    method = str(described.get("method") or ("POST" if sends else "GET"))
+    method = str(described.get("method") or ("POST" if has_body else "GET"))
     if not method.isascii() or not method.isalpha():
         raise Refused(f"node {node}: {method!r} is not an HTTP method")
-    data = f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body
+    data = f"{method} {path} HTTP/1.1\r\n{header_text}\r\n".encode() + body
     return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
 
 
@@ -283,13 +300,15 @@ def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
     """Parse ``{"grpc", "message", "stream", "messages"}`` and an HTTP destination. Raises Refused."""
     path = f"/{described['grpc']}"
     http = read_request(node, {**described, "path": path}, None, "h2")
-    name = (http.tls.server_name if http.tls else "") or http.host
-    metadata = {str(k).lower(): str(v) for k, v in (described.get("headers") or {}).items()}
+    server_name = (http.tls.server_name if http.tls else "") or http.host
+    metadata = {str(header).lower(): str(value) for header, value in (described.get("headers") or {}).items()}
     headers = {
         ":method": "POST",
         ":scheme": "https" if http.tls else "http",
         ":path": path,
-        ":authority": metadata.pop("host", f"[{name}]:{http.port}" if ":" in name else f"{name}:{http.port}"),
+        ":authority": metadata.pop(
+            "host", f"[{server_name}]:{http.port}" if ":" in server_name else f"{server_name}:{http.port}"
+        ),
         **metadata,
         "content-type": "application/grpc",
         "te": "trailers",
@@ -300,14 +319,15 @@ def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
             message = b64decode(described["message"], validate=True)
         except (TypeError, ValueError):
             raise Refused(f"node {node}: 'message' must be base64") from None
-        data = b"\0" + len(message).to_bytes(4, "big") + message
+        data = b"\0" + len(message).to_bytes(4, "big") + message  # not compressed, then the length
     once, messages = http.once or not data, described.get("messages") if is_stream else None
     return GrpcQuery(
         node, http.host, http.port, data, None, http.tls, once, tuple(headers.items()), is_stream, messages
     )
 
 
-def _text(described: Mapping[str, Any], name: str, default: str | None = None) -> str:
+def _string_field(described: Mapping[str, Any], name: str, default: str | None = None) -> str:
+    """Return a field that must be a non-empty string; an integer is converted. Raises Refused."""
     value = described.get(name)
     value = default if value is None else str(value) if isinstance(value, int) else value
     if not isinstance(value, str) or not value:
@@ -315,7 +335,7 @@ def _text(described: Mapping[str, Any], name: str, default: str | None = None) -
     return value
 
 
-def _seconds(described: Mapping[str, Any], name: str, node: str) -> float | None:
+def _seconds_field(described: Mapping[str, Any], name: str, node: str) -> float | None:
     value = described.get(name)
     if value is None:
         return None
@@ -325,9 +345,11 @@ def _seconds(described: Mapping[str, Any], name: str, node: str) -> float | None
 
 
 def _string_list(described: Mapping[str, Any], name: str, node: str) -> tuple[str, ...]:
-    words = described.get(name)
-    if words is None:
+    strings = described.get(name)
+    if strings is None:
         return ()
-    if not isinstance(words, list) or not all(isinstance(w, str) and w and "\0" not in w for w in words):
+    if not isinstance(strings, list) or not all(
+        isinstance(item, str) and item and "\0" not in item for item in strings
+    ):
         raise Refused(f"node {node}: {name!r} must be a list of strings")
-    return tuple(words)
+    return tuple(strings)

@@ -29,7 +29,7 @@ class QueryRouter:
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, calls: RunnerCalls | None = None) -> None:
         self._loop, self._nodes, self._calls = loop, nodes, calls
         self._grpc: HttpClient | None = None
-        self._fetcher = HttpClient(loop, nodes)
+        self._http = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
 
     def ask(self, asked: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
@@ -53,7 +53,7 @@ class QueryRouter:
 
             self._grpc = self._grpc or GrpcClient(self._loop, self._nodes)
             return self._grpc.ask(asked, done)
-        return self._fetcher.ask(asked, done)
+        return self._http.ask(asked, done)
 
     def fetch(
         self, entries: Mapping[str, Entry], timeout: float, done: Callable[[dict[str, QueryResult]], None]
@@ -62,28 +62,28 @@ class QueryRouter:
         outcomes: dict[str, QueryResult] = {}
         exchanges: list[Exchange] = []
 
-        def settled(key: str) -> Callable[[QueryResult], None]:
-            def settle(outcome: QueryResult) -> None:
+        def callback_for(key: str) -> Callable[[QueryResult], None]:
+            def record_outcome(outcome: QueryResult) -> None:
                 outcomes[key] = outcome
                 if len(outcomes) == len(entries):
                     timer.cancel()
-                    done({k: outcomes[k] for k in entries})
+                    done({entry_key: outcomes[entry_key] for entry_key in entries})
 
-            return settle
+            return record_outcome
 
-        def finish() -> None:
+        def expire_all() -> None:
             for exchange in exchanges:
                 exchange.expire()
 
-        timer = self._loop.at(monotonic() + timeout, finish)
+        timer = self._loop.at(monotonic() + timeout, expire_all)
         if not entries:
             timer.cancel()
             done({})
-        exchanges += [self.ask(e.question, timeout, settled(key)) for key, e in entries.items()]
+        exchanges += [self.ask(entry.question, timeout, callback_for(key)) for key, entry in entries.items()]
 
     def close(self) -> None:
         """Kill all commands and close all connections."""
         self._commands.close()
-        self._fetcher.close()
+        self._http.close()
         if self._grpc is not None:
             self._grpc.close()

@@ -36,8 +36,8 @@ class RunnerCalls:
     def ask(self, query: RunnerCall, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         """Request a call. ``done`` is called within ``timeout`` + ``GRACE_S`` seconds."""
         number, exchange = next(self._numbers), _Call(query, done)
-        late = {"call": number, "why": RELAY_LATE}
-        timer = self._loop.at(exchange.asked + timeout + GRACE_S, lambda: self.complete(late))
+        late_outcome = {"call": number, "why": RELAY_LATE}
+        timer = self._loop.at(exchange.asked + timeout + GRACE_S, lambda: self.complete(late_outcome))
         self._pending[number] = exchange, timer
         fields = {"call": number, "query": query.number, "post": query.post, "timeout": timeout}
         self._emit({"event": "call", "at": exchange.asked, **fields})
