@@ -271,7 +271,9 @@ class Clocks:
             done(None, RuntimeError(self._unavailable_reason))
             return
         tracer = self._tracer
-        targets = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
+        targets = [
+            (target_node.name, target_node.place.inode, self.pids_of(target_node)) for target_node in nodes
+        ]
 
         def on_result(rows_by_node: Any, error: Exception | None) -> None:
             for node, node_rows in (rows_by_node or {}).items():

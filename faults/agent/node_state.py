@@ -120,8 +120,10 @@ class Spec(NamedTuple):
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
-        other = self.versions[version] if version is not None else Program()
-        return Program(other.run or self.run, {**self.env, **other.env}, {**self.config, **other.config})
+        overrides = self.versions[version] if version is not None else Program()
+        return Program(
+            overrides.run or self.run, {**self.env, **overrides.env}, {**self.config, **overrides.config}
+        )
 
 
 class Node:
@@ -258,7 +260,7 @@ class Node:
 
     @property
     def forked(self) -> bool:
-        """Whether the agent itself forks the node's main process."""
+        """Whether the agent itself forks the node's main process: a local node, or one with ``run``."""
         return not self.place.found or bool(self.spec.run)
 
     @property
@@ -287,7 +289,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         config=mapping_field(raw, "config"),
         files=string_mapping_field(raw, "files"),
         version=string_field(raw, "version"),
-        versions={str(k): _read_version(v) for k, v in (raw.get("versions") or {}).items()},
+        versions={str(key): _read_version(value) for key, value in (raw.get("versions") or {}).items()},
         back=tuple(map(str, raw.get("back") or ())),
         down=tuple(map(str, raw.get("down") or ())),
         state=tuple(map(str, raw.get("state") or ())),
@@ -304,14 +306,14 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
 
 def _read_version(raw: Mapping[str, Any]) -> Program:
     """Parse the overrides of a version. Its environment is later merged into the node's."""
-    env = {str(k): str(v) for k, v in (raw.get("env") or {}).items()}
+    env = {str(key): str(value) for key, value in (raw.get("env") or {}).items()}
     return Program(tuple(map(str, raw.get("run") or ())), env, mapping_field(raw, "config"))
 
 
 def read_env(raw: Mapping[str, Any]) -> dict[str, str]:
     """Parse a program's environment. PATH defaults to the agent's PATH."""
-    given = {str(k): str(v) for k, v in (raw.get("env") or {}).items()}
-    return {"PATH": os.environ.get("PATH", os.defpath), **given}
+    declared = {str(key): str(value) for key, value in (raw.get("env") or {}).items()}
+    return {"PATH": os.environ.get("PATH", os.defpath), **declared}
 
 
 def signal_number(name: str) -> int:

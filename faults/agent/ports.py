@@ -39,7 +39,7 @@ def number_of(ports: Ports, asked: Port) -> int | None:
 
 def numbers(ports: Ports, asked: Iterable[Port]) -> frozenset[int]:
     """Resolve port references to numbers, skipping names that ``ports`` does not declare."""
-    return frozenset(n for port in asked if (n := number_of(ports, port)) is not None)
+    return frozenset(number for port in asked if (number := number_of(ports, port)) is not None)
 
 
 def _is_number(value: Any) -> bool:

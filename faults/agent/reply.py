@@ -20,9 +20,9 @@ class Reply:
     """The reply to a request. It may be deferred and is sent at most once."""
 
     def __init__(self, out: Channel, number: Any) -> None:
-        self._out = out
-        self._number = number
-        self._open = True
+        self._channel = out
+        self._request_id = number
+        self._is_pending = True
 
     def ok(self, result: Any) -> None:
         """Reply with a result."""
@@ -39,7 +39,7 @@ class Reply:
         else:
             self.error(str(error))
 
-    def _send(self, rest: dict[str, Any]) -> None:
-        if self._open:
-            self._open = False
-            self._out.send(encode({"id": self._number, **rest}))
+    def _send(self, fields: dict[str, Any]) -> None:
+        if self._is_pending:
+            self._is_pending = False
+            self._channel.send(encode({"id": self._request_id, **fields}))

@@ -16,26 +16,30 @@ def read_line(line: bytes) -> tuple[Any, str]:
 
     A non-finite deadline or duration would never expire. Raises ValueError and RecursionError.
     """
-    odd: list[str] = []
+    non_finite: list[str] = []
 
-    def number(text: str) -> float:
+    def parse_float(text: str) -> float:
         value = float(text)
         if not math.isfinite(value):
-            odd.append(text)
+            non_finite.append(text)
         return value
 
-    value = json.loads(line, parse_float=number, parse_constant=odd.append)
-    return value, odd[0] if odd else ""
+    value = json.loads(line, parse_float=parse_float, parse_constant=non_finite.append)
+    return value, non_finite[0] if non_finite else ""
 
 
 def command_field(raw: Mapping[str, Any], key: str = "argv") -> list[str]:
     """Return a non-empty argument list. Raises KeyError and ValueError."""
-    words = raw[key]
-    if not isinstance(words, list) or not words or not all(_is_text(w) for w in words):
+    arguments = raw[key]
+    if (
+        not isinstance(arguments, list)
+        or not arguments
+        or not all(_is_text(argument) for argument in arguments)
+    ):
         raise ValueError(
-            f"{key} must be a list of arguments, starting with the program, not {_format_value(words)}"
+            f"{key} must be a list of arguments, starting with the program, not {_format_value(arguments)}"
         )
-    return words
+    return arguments
 
 
 def string_field(raw: Mapping[str, Any], key: str) -> str | None:
@@ -48,18 +52,18 @@ def string_field(raw: Mapping[str, Any], key: str) -> str | None:
 
 def mapping_field(raw: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     """Return a mapping field, empty if it is absent. Raises ValueError."""
-    table = raw.get(key) or {}
-    if not isinstance(table, dict):
-        raise ValueError(f"{key} must be a mapping, not {_format_value(table)}")
-    return table
+    mapping = raw.get(key) or {}
+    if not isinstance(mapping, dict):
+        raise ValueError(f"{key} must be a mapping, not {_format_value(mapping)}")
+    return mapping
 
 
 def string_mapping_field(raw: Mapping[str, Any], key: str) -> Mapping[str, str]:
     """Return a mapping of strings, empty if the field is absent. Raises ValueError."""
-    table = mapping_field(raw, key)
-    if not all(_is_text(value) for pair in table.items() for value in pair):
-        raise ValueError(f"{key} must be a mapping of strings, not {_format_value(table)}")
-    return table
+    mapping = mapping_field(raw, key)
+    if not all(_is_text(value) for pair in mapping.items() for value in pair):
+        raise ValueError(f"{key} must be a mapping of strings, not {_format_value(mapping)}")
+    return mapping
 
 
 def _is_text(value: Any) -> bool:

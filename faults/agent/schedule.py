@@ -25,7 +25,7 @@ class Change(NamedTuple):
     """Precomputed data by state section, such as the nftables transaction for ``cuts``."""
 
 
-_SAME_S = 0.5
+_RESEND_TOLERANCE_S = 0.5
 """Tolerance for the time of a resent change, which shifts as the host's clock offset is refined."""
 OF_LINKS = ("cuts", "port_cuts", "links")
 """State sections that describe links between blocks of nodes. All others are keyed by node."""
@@ -34,13 +34,17 @@ OF_LINKS = ("cuts", "port_cuts", "links")
 def without_nodes(change: Change, names: Container[str]) -> Change:
     """Return the change without the state and events that affect these nodes' processes."""
     state = {
-        part: {n: v for n, v in value.items() if n not in names} if part not in OF_LINKS and value else value
-        for part, value in change.state.items()
+        part: {node: entry for node, entry in section.items() if node not in names}
+        if part not in OF_LINKS and section
+        else section
+        for part, section in change.state.items()
     }
     events = []
     for event in change.events:
-        others = {"nodes": [n for n in event["nodes"] if n not in names]} if "nodes" in event else {}
-        events.append({**event, **others})
+        remaining_nodes = (
+            {"nodes": [name for name in event["nodes"] if name not in names]} if "nodes" in event else {}
+        )
+        events.append({**event, **remaining_nodes})
     return change._replace(state=state, events=events, prepared=None)
 
 
@@ -61,11 +65,11 @@ class Schedule:
         """
         self.check(generation)
         self.generation = generation
-        self._pending = sorted(changes, key=lambda c: c.at)
-        before, self._started = self._started, {}
-        while self._pending and _is_same(self._pending[0], before.get(self._pending[0].key)):
-            done = self._pending.pop(0)
-            self._started[done.key] = done
+        self._pending = sorted(changes, key=lambda change: change.at)
+        already_started, self._started = self._started, {}
+        while self._pending and _is_same(self._pending[0], already_started.get(self._pending[0].key)):
+            repeated = self._pending.pop(0)
+            self._started[repeated.key] = repeated
 
     def check(self, generation: int) -> None:
         """Raise StaleGeneration unless the generation is newer than the current generation."""
@@ -95,13 +99,13 @@ class Schedule:
         self._started = {}
 
 
-def _is_same(change: Change, begun: Change | None) -> bool:
-    """Return whether ``change`` duplicates ``begun``. An immediate change (``at`` 0) never does."""
+def _is_same(change: Change, started: Change | None) -> bool:
+    """Return whether ``change`` duplicates ``started``. An immediate change (``at`` 0) never does."""
     return (
-        begun is not None
-        and 0 < change.at < begun.at + _SAME_S
-        and change.at > begun.at - _SAME_S
-        and (change.state, list(change.events)) == (begun.state, list(begun.events))
+        started is not None
+        and 0 < change.at < started.at + _RESEND_TOLERANCE_S
+        and change.at > started.at - _RESEND_TOLERANCE_S
+        and (change.state, list(change.events)) == (started.state, list(started.events))
     )
 
 
@@ -112,24 +116,24 @@ class Lease:
     """
 
     def __init__(self) -> None:
-        self._until: float | None = None
+        self._expires_at: float | None = None
 
     @property
     def held(self) -> bool:
         """Whether the lease was granted and its expiry has not been detected yet."""
-        return self._until is not None
+        return self._expires_at is not None
 
     def renew(self, seconds: float, now: float) -> None:
         """Set the lease to expire ``seconds`` after ``now``."""
-        self._until = now + seconds
+        self._expires_at = now + seconds
 
     def remaining_s(self, now: float) -> float:
         """Return the seconds until expiry, or 0 if the lease has expired or was never granted."""
-        return max(0.0, self._until - now) if self._until is not None else 0.0
+        return max(0.0, self._expires_at - now) if self._expires_at is not None else 0.0
 
     def just_expired(self, now: float) -> bool:
         """Return True on the first call after the lease has expired."""
-        if self._until is None or now < self._until:
+        if self._expires_at is None or now < self._expires_at:
             return False
-        self._until = None
+        self._expires_at = None
         return True

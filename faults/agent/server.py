@@ -55,8 +55,8 @@ _OWN_REPLIES = (b'{"id":0,', b'{"id": 0,')
 class Server:
     """An agent, which runs until its channel closes.
 
-    ``eye`` is the socket to the monitor process, or None. With a ``run`` ID, the agent discovers existing
-    nodes through ``attach``. Otherwise it creates nodes in its own namespaces.
+    ``monitor_fd`` is the socket to the monitor process, or None. With a ``run`` ID, the agent discovers
+    existing nodes through ``attach``. Otherwise it creates nodes in its own namespaces.
     """
 
     def __init__(
@@ -85,15 +85,19 @@ class Server:
         self._clocks = Clocks(self._loop, tracer, no_tracer_reason, self.emit, undo)
         self._spawners: dict[str, Spawner] = {}
         self._nodes = Nodes(self._loop, self.emit, self.foreign, self._clocks, self._spawners, undo)
-        self._holders = make_reconcilers(Host(loop, self.emit, self._nodes, undo, run))
-        self._facts: dict[str, Any] = {}
-        limits = next(h for h in self._holders if isinstance(h, LimitsReconciler))
+        self._reconcilers = make_reconcilers(Host(loop, self.emit, self._nodes, undo, run))
+        self._host_capabilities: dict[str, Any] = {}
+        limits = next(
+            reconciler for reconciler in self._reconcilers if isinstance(reconciler, LimitsReconciler)
+        )
         self._usage = Usage(self._loop, self._nodes, limits)
         cuts = ReceiverPartitions(run, undo, ssh_connection()) if run is not None else None
-        self._timeline = Timeline(self._loop, self.emit, self._nodes, self._clocks, self._holders, cuts)
-        self._ground = AttachedNodes(self._nodes, self.foreign, undo)
-        self._follow = NodeTracker(loop, self.emit, self._nodes, self._ground, self._clocks, self._timeline)
-        self._follow.moved = self._moved
+        self._timeline = Timeline(self._loop, self.emit, self._nodes, self._clocks, self._reconcilers, cuts)
+        self._attached = AttachedNodes(self._nodes, self.foreign, undo)
+        self._tracker = NodeTracker(
+            loop, self.emit, self._nodes, self._attached, self._clocks, self._timeline
+        )
+        self._tracker.moved = self._on_nodes_moved
         self._crashes = CrashWatch(
             loop, self.emit, self._nodes.all, self.foreign, lambda: self._timeline.next_at
         )
@@ -104,7 +108,7 @@ class Server:
         if monitor_fd is not None:
             self._monitor = LineWriter(self._loop, monitor_fd, self._monitor_exited)
             LineReader(self._loop, monitor_fd, self._from_monitor, self._monitor_exited)
-        channel.open(self._line, loop.stop)
+        channel.open(self._handle_line, loop.stop)
 
     def run(self) -> None:
         """Serve until ``bye``, ``end`` or the end of the channel."""
@@ -130,18 +134,19 @@ class Server:
 
     # --- request dispatch
 
-    def _line(self, line: bytes) -> None:
+    def _handle_line(self, line: bytes) -> None:
+        """Handle a request, or forward it to the monitor process if its ``eye`` field is true."""
         if line.endswith(_MONITOR_SUFFIXES) and self._monitor:
             self._monitor.write(line)
             return
         try:
-            request, odd = read_line(line)
+            request, non_finite = read_line(line)
             reply, action = Reply(self._channel, request["id"]), str(request["do"])
         except (ValueError, KeyError, TypeError, RecursionError):
             self.emit("problem", text="the agent ignored a line that is not a valid request")
             return
-        if odd:
-            reply.error(f"{action}: {odd} is not a finite number", "refused")
+        if non_finite:
+            reply.error(f"{action}: {non_finite} is not a finite number", "refused")
         elif request.get("eye") is not True:
             self._dispatch(action, request, reply)
         elif self._monitor:
@@ -150,6 +155,7 @@ class Server:
             reply.error(f"the monitor process is unavailable: {self._no_monitor_reason}", "missing")
 
     def _dispatch(self, action: str, request: Mapping[str, Any], reply: Reply) -> None:
+        """Call the handler ``_do_ACTION``, and convert any exception to an error reply."""
         handler: Callable[..., Any] | None = getattr(self, f"_do_{action}", None)
         try:
             if handler is None:
@@ -168,22 +174,23 @@ class Server:
         except (TypeError, ValueError, AttributeError, ArithmeticError) as problem:
             reply.error(f"{action}: {problem}", "refused")
         except OSError as problem:
-            where = f" ({problem.filename})" if isinstance(problem.filename, str) else ""
-            reply.error(f"{action}: {problem.strerror or problem}{where}", "failed")
+            file_suffix = f" ({problem.filename})" if isinstance(problem.filename, str) else ""
+            reply.error(f"{action}: {problem.strerror or problem}{file_suffix}", "failed")
         except Exception as problem:  # always reply, or the client would wait forever
             reply.error(f"{action}: {type(problem).__name__}: {problem}", "failed")
 
     # --- requests: a handler returns the result, or None where the reply comes later
 
     def _do_hello(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
-        self._facts = self._facts or machine_facts(self._holders)
+        """Return the agent's version, clocks, capabilities and addresses."""
+        self._host_capabilities = self._host_capabilities or machine_facts(self._reconcilers)
         features = {"nft": self._timeline.can_cut, "vdso": self._has_tracer, "eye": self._monitor is not None}
         return {
             "version": VERSION,
             "pid": os.getpid(),
             "now": now(),
             "wall_ns": time.clock_gettime_ns(time.CLOCK_REALTIME),
-            "capabilities": {**features, **self._facts},
+            "capabilities": {**features, **self._host_capabilities},
             "addresses": host_addresses(),
             "rootless": self._rootless,
             "generation": self._timeline.generation,
@@ -191,34 +198,36 @@ class Server:
         }
 
     def _do_create(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Create the namespaces of new local nodes, and return their addresses."""
         if self._lab is None:
             raise Refused("a host agent does not support 'create'; use 'attach' for existing nodes")
-        specs = [read_spec(n) for n in request["nodes"]]
-        known = set(self._nodes.all)
+        specs = [read_spec(raw) for raw in request["nodes"]]
+        taken_names = set(self._nodes.all)
         for spec in specs:
-            if spec.name in known:
+            if spec.name in taken_names:
                 raise Refused(f"there are two nodes named {spec.name!r}")
-            known.add(spec.name)
+            taken_names.add(spec.name)
         for spec, location in zip(specs, self._lab.add(len(specs))):
             location.ports = spec.ports
             self._nodes.all[spec.name] = Node(spec, location)
         self._send_nodes_to_monitor()
-        return {"addresses": {s.name: self._nodes[s.name].place.address for s in specs}}
+        return {"addresses": {created.name: self._nodes[created.name].place.address for created in specs}}
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Discover existing nodes, start tracking them, and return their locations."""
         if self._lab is not None:
             raise Refused("a local agent does not support 'attach'; use 'create'")
         try:
-            fresh = self._ground.attach(request["nodes"], self._claims.take if self._claims else None)
+            new_nodes = self._attached.attach(request["nodes"], self._claims.take if self._claims else None)
         except ClaimConflict as problem:
             raise Refused(str(problem), "held") from None
-        for node in fresh:
+        for node in new_nodes:
             self._nodes.peers.pop(node.name, None)  # the node may have moved here from another host
-            self._follow.register(node)
+            self._tracker.register(node)
         # Apply active link faults to the new nodes, which may share a namespace with other nodes.
         self._timeline.follow_peers()
         self._send_nodes_to_monitor()
-        return {"nodes": describe(self._nodes, fresh)}
+        return {"nodes": describe(self._nodes, new_nodes)}
 
     def _do_leave(self, request: Mapping[str, Any], reply: Reply) -> None:
         """Release nodes that have moved to another host."""
@@ -226,13 +235,13 @@ class Server:
             raise Refused("a local agent does not support 'leave': its nodes cannot move to another host")
         names = [name for name in request["nodes"] if name not in self._nodes.peers]
         self._timeline.require_nodes(names)
-        self._follow.leave(names, lambda left: reply.ok({"left": left}))
+        self._tracker.leave(names, lambda problems: reply.ok({"left": problems}))
 
     def _do_peers(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Replace the list of nodes on other hosts."""
-        fresh = read_peers(request["peers"], request.get("ports") or {}, self._nodes.all)
+        peers = read_peers(request["peers"], request.get("ports") or {}, self._nodes.all)
         self._nodes.peers.clear()
-        self._nodes.peers.update(fresh)
+        self._nodes.peers.update(peers)
         self._timeline.follow_peers()
         self._send_nodes_to_monitor()
         return {}
@@ -242,7 +251,7 @@ class Server:
         if self._lab is not None:
             raise Refused("a local agent does not support 'refind': its nodes are never replaced externally")
         self._timeline.require_nodes(request["nodes"])
-        self._follow.rediscover(
+        self._tracker.rediscover(
             {name: None if raw is None else read_description(raw) for name, raw in request["nodes"].items()}
         )
         return {}
@@ -260,8 +269,8 @@ class Server:
 
     def _do_describe(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Update node specifications once addresses are known, effective from the next start."""
-        specs = [read_spec(n) for n in request["nodes"]]
-        self._timeline.require_nodes(s.name for s in specs)
+        specs = [read_spec(raw) for raw in request["nodes"]]
+        self._timeline.require_nodes(updated.name for updated in specs)
         for spec in specs:
             self._nodes[spec.name].spec = spec
             self._nodes[spec.name].place.ports = spec.ports or self._nodes[spec.name].place.ports
@@ -269,11 +278,12 @@ class Server:
         return {}
 
     def _do_spawner(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Start a fork server for nodes, and return its pid."""
         name = str(request["name"])
         if name in self._spawners:
             raise Refused(f"the spawner {name!r} already exists")
-        lost = self._spawner_lost
-        spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=lost)
+        on_lost = self._spawner_lost
+        spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=on_lost)
         try:
             argv, cwd, log = (
                 command_field(request),
@@ -292,16 +302,18 @@ class Server:
         self.emit("problem", text=f"the spawner {name} has exited: its nodes cannot be restarted")
 
     def _do_command(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Run a set-up command to completion, and reply with its exit code and output."""
         Command(self._loop, self.foreign, reply.either).run(
             command_field(request),
             env=read_env(request),
             cwd=string_field(request, "cwd"),
-            namespace=self._namespace(request.get("node")),
+            namespace=self._namespace_of(request.get("node")),
             log=string_field(request, "log"),
             timeout=float(request.get("timeout") or 0),
         )
 
     def _do_exec(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Start a user's command, and reply with its pid."""
         execute(
             self._loop,
             self.foreign,
@@ -310,52 +322,62 @@ class Server:
             env=read_env(request),
             cwd=string_field(request, "cwd"),
             stdio=Stdio(*(string_field(request, name) for name in ("stdin", "stdout", "stderr"))),
-            namespace=self._namespace(request.get("node")),
+            namespace=self._namespace_of(request.get("node")),
             answer=reply.either,
         )
 
     def _do_start(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Start nodes, and reply with their pids and errors once every start has finished."""
         names = self._requested_nodes(request)
-        left = set(names)
+        pending = set(names)
         result: dict[str, dict[str, Any]] = {"pids": {}, "errors": {}}
 
-        def started(name: str, pid: int | None, error: str | None) -> None:
-            left.discard(name)
+        def on_start_result(name: str, pid: int | None, error: str | None) -> None:
+            pending.discard(name)
             if error is not None:
                 result["errors"][name] = error
             elif pid is not None:
                 result["pids"][name] = pid
-            if not left:
+            if not pending:
                 reply.ok(result)
 
         for name in names:
-            self._nodes.start(name, "first", started)
+            self._nodes.start(name, "first", on_start_result)
         if not names:
             reply.ok(result)
 
     def _do_stop(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Stop nodes permanently, and reply when their processes are gone."""
         names = self._requested_nodes(request)
         within = float(request.get("within", 5.0))
         self._nodes.stop(names, request.get("signal", "term"), within, partial(reply.ok, {}))
 
     def _do_members(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
-        by_node = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
+        by_node = self._nodes.members(self._nodes[node] for node in self._requested_nodes(request))
         return {
-            name: [{"pid": m.pid, "state": m.state, "comm": m.comm} for m in members]
+            name: [{"pid": member.pid, "state": member.state, "comm": member.comm} for member in members]
             for name, members in by_node.items()
         }
 
     def _do_programs(self, request: Mapping[str, Any], reply: Reply) -> None:
-        by_node = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
-        identify(self._loop, {name: [m.pid for m in members] for name, members in by_node.items()}, reply.ok)
+        """Reply with the hashes of the programs that the nodes run."""
+        by_node = self._nodes.members(self._nodes[node] for node in self._requested_nodes(request))
+        identify(
+            self._loop,
+            {name: [member.pid for member in members] for name, members in by_node.items()},
+            reply.ok,
+        )
 
     def _do_watched(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Return which nodes are watched for crashes, and which run without their program."""
         return self._crashes.coverage()
 
     def _do_clock(self, request: Mapping[str, Any], reply: Reply) -> None:
-        self._clocks.measure([self._nodes[n] for n in self._requested_nodes(request)], reply.either)
+        """Reply with the measured clock offset of each of the nodes' processes."""
+        self._clocks.measure([self._nodes[name] for name in self._requested_nodes(request)], reply.either)
 
     def _do_usage(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with the nodes' CPU, memory and disk measurements."""
         speeds = {name: int(speed) for name, speed in (request.get("speeds") or {}).items()}
         self._usage.measure(self._requested_nodes(request), speeds, reply.ok)
 
@@ -368,16 +390,19 @@ class Server:
         return {"generation": generation}
 
     def _do_bye(self, request: Mapping[str, Any], reply: Reply) -> None:
-        self.end("bye", lambda left: reply.ok({"left": left}))
+        """Heal and shut down, and reply with whatever could not be undone."""
+        self.end("bye", lambda problems: reply.ok({"left": problems}))
 
     def end(self, key: str, on_ended: Callable[[list[str]], None]) -> None:
         """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``on_ended``."""
 
-        def healed(errors: list[str]) -> None:
+        def stop_own_nodes(errors: list[str]) -> None:
             own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
-            self._nodes.when_quiet(lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(ended, errors)))
+            self._nodes.when_quiet(
+                lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(shut_down, errors))
+            )
 
-        def ended(errors: list[str]) -> None:
+        def shut_down(errors: list[str]) -> None:
             for spawner in list(self._spawners.values()):
                 spawner.close()
             self._clocks.close()
@@ -385,46 +410,54 @@ class Server:
             self._ended = True
             # A lab's records are undone outside its PID namespace, where the recorded PIDs are valid.
             remaining = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
-            on_ended([*errors, *(f"{r['what']} (record {r['n']}): {r['why']}" for r in remaining)])
+            on_ended(
+                [
+                    *errors,
+                    *(f"{record['what']} (record {record['n']}): {record['why']}" for record in remaining),
+                ]
+            )
             self._loop.stop()
 
-        self._timeline.heal(key, healed)
+        self._timeline.heal(key, stop_own_nodes)
 
     def _requested_nodes(self, request: Mapping[str, Any]) -> list[str]:
         """Return the request's nodes without duplicates, or all nodes if it omits ``nodes``."""
-        given: Iterable[str] | None = request.get("nodes")
-        names = list(self._nodes.all if given is None else dict.fromkeys(given))
+        requested: Iterable[str] | None = request.get("nodes")
+        names = list(self._nodes.all if requested is None else dict.fromkeys(requested))
         self._timeline.require_nodes(names)
         return names
 
-    def _namespace(self, node: str | None) -> int | None:
+    def _namespace_of(self, node: str | None) -> int | None:
+        """Return a node's network namespace descriptor, or None for the agent's own namespace."""
         if node is None or node == _SWITCH:
             return None
         self._timeline.require_nodes([node])
         return self._nodes[node].place.namespace
 
-    def _moved(self) -> None:
+    def _on_nodes_moved(self) -> None:
         if self._claims:
-            self._claims.follow(self._ground.places())
+            self._claims.follow(self._attached.places())
         self._send_nodes_to_monitor()
 
     # --- the monitor process
 
     def _from_monitor(self, line: bytes) -> None:
+        """Forward a line of the monitor process to the client, unless it answers the agent itself."""
         if not line.startswith(_OWN_REPLIES):
             self._channel.send(line)
 
     def _send_nodes_to_monitor(self) -> None:
+        """Send the monitor process the current locations and ports of all local and remote nodes."""
         if self._monitor is None:
             return
         pid = os.getpid()
         nodes = [
-            {"name": n.name, "address": n.place.address, "ns": f"/proc/{pid}/fd/{n.place.namespace}"}
-            | {"others": n.place.others}
-            | ({"pids": sorted(n.known)} if n.place.shared else {})
-            | ({"away": True} if n.place.away else {})
-            | dict(n.place.cgroup_and_sandbox)
-            for n in self._nodes.all.values()
+            {"name": node.name, "address": node.place.address, "ns": f"/proc/{pid}/fd/{node.place.namespace}"}
+            | {"others": node.place.others}
+            | ({"pids": sorted(node.known)} if node.place.shared else {})
+            | ({"away": True} if node.place.away else {})
+            | dict(node.place.cgroup_and_sandbox)
+            for node in self._nodes.all.values()
         ]
         nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away
         remote = {

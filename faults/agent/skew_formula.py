@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, TypedDict
 
-_ONE = 1 << 32
+_Q32_ONE = 1 << 32
 _NS = 1_000_000_000
 
 
@@ -32,14 +32,18 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
     """
     offset_s = float(clock.get("offset_s") or 0.0)
     drifts = [(float(since), float(ppm)) for since, ppm in clock.get("drifts") or ()]
-    strobes = [(float(s), float(a), float(h)) for s, a, h in clock.get("strobes") or () if a]
-    frozen = clock.get("frozen_since")
-    if frozen is not None:
-        shown = offset_at(clock, float(frozen))
+    strobes = [
+        (float(since), float(amplitude), float(half_period_s))
+        for since, amplitude, half_period_s in clock.get("strobes") or ()
+        if amplitude
+    ]
+    frozen_since = clock.get("frozen_since")
+    if frozen_since is not None:
+        frozen_offset_s = offset_at(clock, float(frozen_since))
         return SkewFormula(
-            offset_ns=round(shown * _NS),
-            rate_q32=-_ONE,
-            ref_ns=_wall(float(frozen), wall_minus_monotonic_ns),
+            offset_ns=round(frozen_offset_s * _NS),
+            rate_q32=-_Q32_ONE,
+            ref_ns=_to_wall_ns(float(frozen_since), wall_minus_monotonic_ns),
             strobe_half_ns=0,
             strobe_ns=0,
         )
@@ -47,41 +51,46 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
         raise ValueError("two clock strobes overlap; a clock can have only one strobe at a time")
     rate = sum(ppm for _, ppm in drifts) * 1e-6
     if strobes:
-        since, amplitude, half = strobes[0]
-        ref, strobe_ns, half_ns = since, round(amplitude * _NS), round(half * _NS)
+        since, amplitude, half_period_s = strobes[0]
+        reference_s, strobe_ns, half_ns = since, round(amplitude * _NS), round(half_period_s * _NS)
     else:
-        ref, strobe_ns, half_ns = (max(s for s, _ in drifts) if drifts else 0.0), 0, 0
-    at_ref = offset_s + sum((ref - since) * ppm * 1e-6 for since, ppm in drifts)
-    line = SkewFormula(
-        offset_ns=round(at_ref * _NS),
-        rate_q32=round(rate * _ONE),
-        ref_ns=_wall(ref, wall_minus_monotonic_ns) if strobes or drifts else 0,
+        reference_s, strobe_ns, half_ns = (
+            (max(drift_since for drift_since, _ in drifts) if drifts else 0.0),
+            0,
+            0,
+        )
+    offset_at_reference_s = offset_s + sum((reference_s - since) * ppm * 1e-6 for since, ppm in drifts)
+    formula = SkewFormula(
+        offset_ns=round(offset_at_reference_s * _NS),
+        rate_q32=round(rate * _Q32_ONE),
+        ref_ns=_to_wall_ns(reference_s, wall_minus_monotonic_ns) if strobes or drifts else 0,
         strobe_half_ns=half_ns,
         strobe_ns=strobe_ns,
     )
-    return line if line["offset_ns"] or line["rate_q32"] or line["strobe_ns"] else None
+    return formula if formula["offset_ns"] or formula["rate_q32"] or formula["strobe_ns"] else None
 
 
 def offset_at(clock: Mapping[str, Any], t: float) -> float:
     """Return the modelled clock offset in seconds at monotonic time ``t``. Positive is ahead."""
-    frozen = clock.get("frozen_since")
-    at = t if frozen is None else min(t, float(frozen))
-    error = float(clock.get("offset_s") or 0.0)
-    error += sum(max(0.0, at - since) * ppm * 1e-6 for since, ppm in clock.get("drifts") or ())
-    for since, amplitude, half in clock.get("strobes") or ():
-        if int(max(0.0, at - since) / half + 1e-9) % 2:
-            error += amplitude
-    return float(error - (t - at))
+    frozen_since = clock.get("frozen_since")
+    running_until = t if frozen_since is None else min(t, float(frozen_since))
+    offset_s = float(clock.get("offset_s") or 0.0)
+    offset_s += sum(max(0.0, running_until - since) * ppm * 1e-6 for since, ppm in clock.get("drifts") or ())
+    for since, amplitude, half_period_s in clock.get("strobes") or ():
+        if int(max(0.0, running_until - since) / half_period_s + 1e-9) % 2:  # an odd half period
+            offset_s += amplitude
+    # A frozen clock falls behind by the time since it froze.
+    return float(offset_s - (t - running_until))
 
 
 def skewed_time(line: SkewFormula, wall_ns: int) -> int:
     """Return the reading of a patched clock at true time ``wall_ns``, using the patch's formula."""
-    away = wall_ns - line["ref_ns"]
-    fake = wall_ns + (away * line["rate_q32"] >> 32) + line["offset_ns"]
-    if line["strobe_half_ns"] and abs(away) // line["strobe_half_ns"] % 2:
-        fake += line["strobe_ns"]
-    return fake
+    elapsed_ns = wall_ns - line["ref_ns"]
+    skewed_ns = wall_ns + (elapsed_ns * line["rate_q32"] >> 32) + line["offset_ns"]
+    if line["strobe_half_ns"] and abs(elapsed_ns) // line["strobe_half_ns"] % 2:
+        skewed_ns += line["strobe_ns"]
+    return skewed_ns
 
 
-def _wall(monotonic_s: float, wall_minus_monotonic_ns: int) -> int:
+def _to_wall_ns(monotonic_s: float, wall_minus_monotonic_ns: int) -> int:
     return round(monotonic_s * _NS) + wall_minus_monotonic_ns

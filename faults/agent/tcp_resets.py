@@ -50,16 +50,18 @@ class ResetResult(NamedTuple):
 
 def supported() -> bool:
     """Return whether SOCK_DESTROY is available and permitted, by trying a nonexistent socket."""
-    link = Netlink(_SOCK_DIAG, 1 << 16)
+    diag_socket = Netlink(_SOCK_DIAG, 1 << 16)
     try:
         unused_id = b"\0\1\0\1" + bytes(36) + b"\xff" * 8
-        link.ask(_DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + unused_id)
+        diag_socket.ask(
+            _DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + unused_id
+        )
     except FileNotFoundError:
         return True
     except OSError:
         return False
     finally:
-        link.close()
+        diag_socket.close()
     return True
 
 
@@ -70,14 +72,20 @@ def read_pairs(raw: Mapping[str, Any], known: Iterable[str]) -> set[Pair]:
     """
     blocks: Sequence[Sequence[str]] = raw["blocks"]
     names = set(known)
-    for name in (n for block in blocks for n in block):
+    for name in (member for block in blocks for member in block):
         if name not in names:
             raise LookupError(f"there is no node {name!r}")
     try:
-        chosen = [(blocks[i], blocks[j]) for i, j in raw["pairs"]]
+        block_pairs = [(blocks[i], blocks[j]) for i, j in raw["pairs"]]
     except IndexError:
         raise ValueError("a connection reset refers to a node group that is not in 'blocks'") from None
-    return {(min(a, b), max(a, b)) for one, other in chosen for a in one for b in other if a != b}
+    return {
+        (min(a, b), max(a, b))
+        for first_block, second_block in block_pairs
+        for a in first_block
+        for b in second_block
+        if a != b
+    }
 
 
 def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[str]) -> ResetResult:
@@ -85,32 +93,49 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
 
     Only sockets of the nodes in ``own`` are destroyed. The agents of other hosts destroy theirs.
     """
-    owners = {address: name for name in {n for p in pairs for n in p} for address in _addresses(places[name])}
-    names = sorted(name for name in set(owners.values()) if name in own)
-    links: dict[str, Netlink] = {}
+    node_by_address = {
+        address: name
+        for name in {member for pair in pairs for member in pair}
+        for address in _addresses(places[name])
+    }
+    names = sorted(name for name in set(node_by_address.values()) if name in own)
+    diag_sockets: dict[str, Netlink] = {}
     problems: list[str] = []
     try:
         for name in names:
             try:
-                links[name] = _open_diag_socket(places[name])
+                diag_sockets[name] = _open_diag_socket(places[name])
             except OSError as problem:
                 problems.append(f"{name}: its sockets cannot be listed: {problem.strerror}")
-        ends: list[ConnectionEnd] = []
-        for name, link in links.items():
-            ends += [e for e in _endpoints(link, name, owners) if _pair(e, owners) in pairs]
-        for end in ends:
+        endpoints: list[ConnectionEnd] = []
+        for name, diag_socket in diag_sockets.items():
+            endpoints += [
+                candidate
+                for candidate in _endpoints(diag_socket, name, node_by_address)
+                if _node_pair(candidate, node_by_address) in pairs
+            ]
+        for endpoint in endpoints:
             try:
-                _destroy(links[end.node], end)
+                _destroy(diag_sockets[endpoint.node], endpoint)
             except OSError as problem:
-                text = f"{end.node}: {_describe_error(problem)}"
+                text = f"{endpoint.node}: {_describe_error(problem)}"
                 problems += [] if text in problems else [text]
-        still = {e for name, link in links.items() for e in _endpoints(link, name, owners)}
+        still_open = {
+            candidate
+            for name, diag_socket in diag_sockets.items()
+            for candidate in _endpoints(diag_socket, name, node_by_address)
+        }
     finally:
-        for link in links.values():
-            link.close()
-    left = {end.key for end in ends if end in still}
-    hit = sorted({_pair(end, owners) for end in ends})
-    return ResetResult([list(p) for p in hit], len({e.key for e in ends} - left), len(left), problems)
+        for diag_socket in diag_sockets.values():
+            diag_socket.close()
+    surviving = {endpoint.key for endpoint in endpoints if endpoint in still_open}
+    affected_pairs = sorted({_node_pair(endpoint, node_by_address) for endpoint in endpoints})
+    return ResetResult(
+        [list(pair) for pair in affected_pairs],
+        len({candidate.key for candidate in endpoints} - surviving),
+        len(surviving),
+        problems,
+    )
 
 
 def _describe_error(problem: OSError) -> str:
@@ -130,37 +155,43 @@ def _open_diag_socket(location: Location) -> Netlink:
         return Netlink(_SOCK_DIAG, _BUFFER)
 
 
-def _endpoints(link: Netlink, node: str, owners: Mapping[bytes, str]) -> list[ConnectionEnd]:
+def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, str]) -> list[ConnectionEnd]:
     """List a node's endpoints of connections to known nodes."""
     endpoints = []
     for family in (socket.AF_INET, socket.AF_INET6):
-        ask = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OPEN) + bytes(48)
-        for answer in link.ask(_BY_FAMILY, DUMP, ask):
-            identity = answer[_ID]
-            here, there = int.from_bytes(identity[:2], "big"), int.from_bytes(identity[2:4], "big")
-            source = _address(answer[0], identity[4:20])
-            target = _address(answer[0], identity[20:36])
-            if owners.get(source) == node and target in owners:
-                key = tuple(sorted([(source, here), (target, there)]))
-                endpoints.append(ConnectionEnd(node, answer[0], identity, (key[0], key[1])))
+        request = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OPEN) + bytes(48)
+        for reply in diag_socket.ask(_BY_FAMILY, DUMP, request):
+            # Byte 0 is the address family. The socket ID has both ports, then both 16-byte addresses.
+            identity = reply[_ID]
+            source_port, target_port = (
+                int.from_bytes(identity[:2], "big"),
+                int.from_bytes(identity[2:4], "big"),
+            )
+            source = _unpack_address(reply[0], identity[4:20])
+            target = _unpack_address(reply[0], identity[20:36])
+            if node_by_address.get(source) == node and target in node_by_address:
+                key = tuple(sorted([(source, source_port), (target, target_port)]))
+                endpoints.append(ConnectionEnd(node, reply[0], identity, (key[0], key[1])))
     return endpoints
 
 
-def _address(family: int, raw: bytes) -> bytes:
+def _unpack_address(family: int, raw: bytes) -> bytes:
+    """Reduce a 16-byte kernel address to four bytes if it is IPv4 or IPv4-mapped."""
     if family == socket.AF_INET:
         return raw[:4]
     return raw[12:] if raw.startswith(_MAPPED) else raw
 
 
-def _pair(end: ConnectionEnd, owners: Mapping[bytes, str]) -> Pair:
-    names = [owners[address] for address, _ in end.key]
+def _node_pair(end: ConnectionEnd, node_by_address: Mapping[bytes, str]) -> Pair:
+    """Return the sorted names of the two nodes that a connection joins."""
+    names = [node_by_address[address] for address, _ in end.key]
     return min(names), max(names)
 
 
-def _destroy(link: Netlink, end: ConnectionEnd) -> None:
+def _destroy(diag_socket: Netlink, end: ConnectionEnd) -> None:
     """Destroy a socket, unless the RST from its peer has already closed it."""
-    ask = _REQUEST.pack(end.family, socket.IPPROTO_TCP, 0, 0xFFF) + end.identity
+    request = _REQUEST.pack(end.family, socket.IPPROTO_TCP, 0, 0xFFF) + end.identity
     try:
-        link.ask(_DESTROY, ACK, ask)
+        diag_socket.ask(_DESTROY, ACK, request)
     except FileNotFoundError:
         return

@@ -58,14 +58,15 @@ class Timeline:
         self._nodes = nodes
         self._clocks = clocks
         self._cuts: SwitchPartitions | ReceiverPartitions | None
-        self._cuts, self._no_cuts = (cuts, "") if cuts else _make_cuts()
-        self._holders = holders
+        self._cuts, self._no_cuts_reason = (cuts, "") if cuts else _make_cuts()
+        self._reconcilers = holders
         self._schedule = Schedule()
         self._lease = Lease()
         self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
-        self._lapsed = {
-            part: Lapses(part, emit) for part in (_CUTS, PAUSED, DOWN, *(h.part for h in holders))
+        self._lapses = {
+            part: Lapses(part, emit)
+            for part in (_CUTS, PAUSED, DOWN, *(reconciler.part for reconciler in holders))
         }
         self._next_scan = 0.0
         nodes.started = self.follow
@@ -94,9 +95,9 @@ class Timeline:
         Raises StaleGeneration, LookupError or ValueError, in which case nothing is replaced.
         """
         self._schedule.check(generation)
-        read = [self._read(generation, c) for c in changes]
-        self._schedule.replace(generation, read)
-        if read and not self._lease.held:
+        parsed = [self._parse_change(generation, raw) for raw in changes]
+        self._schedule.replace(generation, parsed)
+        if parsed and not self._lease.held:
             self.renew(_FIRST_LEASE_S)
         self._arm_timer()
 
@@ -109,34 +110,45 @@ class Timeline:
         """Renew the lease and return its monotonic expiry time. Raises ValueError."""
         if not 0 < seconds <= 3600:
             raise ValueError("a lease must last more than 0 s and at most an hour")
-        instant = now()
+        renewed_at = now()
         self._lease.renew(seconds, _boot_time())
-        for holder in self._holders:
-            holder.renew(seconds, instant)
+        for reconciler in self._reconcilers:
+            reconciler.renew(seconds, renewed_at)
         if self._cuts:
             try:
-                since = self._cuts.renew(seconds, instant)
+                expired_at = self._cuts.renew(seconds, renewed_at)
             except FileNotFoundError:
-                since = None  # the nftables table is gone, which the next check reports
-            if since is not None and self._cuts.cutting:
-                self._lapsed[_CUTS].report("the lease was not renewed in time", since, instant)
-        return instant + seconds
+                expired_at = None  # the nftables table is gone, which the next check reports
+            if expired_at is not None and self._cuts.cutting:
+                self._lapses[_CUTS].report("the lease was not renewed in time", expired_at, renewed_at)
+        return renewed_at + seconds
 
     def heal(self, key: str, done: Callable[[list[str]], None]) -> None:
         """Remove all active and scheduled conditions. Pass undo failures to ``done``."""
         self._schedule.clear()
         self._arm_timer()
         # Only the runner could roll back a replaceable node, and it may be gone.
-        kept = {n.name: n.version for n in self._nodes.all.values() if n.spec.replaceable and n.version}
+        current_versions = {
+            node.name: node.version
+            for node in self._nodes.all.values()
+            if node.spec.replaceable and node.version
+        }
         self._begin(
-            Change(self._schedule.generation, now(), key, {"versions": kept} if kept else {}, ()), done
+            Change(
+                self._schedule.generation,
+                now(),
+                key,
+                {"versions": current_versions} if current_versions else {},
+                (),
+            ),
+            done,
         )
 
     def exclude_nodes(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
         """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""
         self._schedule.exclude_nodes(names)
-        held = Change(self._schedule.generation, now(), "leave", self._state, ())
-        self._begin(without_nodes(held, names), done)
+        current = Change(self._schedule.generation, now(), "leave", self._state, ())
+        self._begin(without_nodes(current, names), done)
 
     def close(self) -> None:
         """Remove the nftables table and everything that the reconcilers created."""
@@ -144,13 +156,13 @@ class Timeline:
             with contextlib.suppress(OSError):
                 self._cuts.remove()
             self._cuts = None
-        for holder in self._holders:
-            holder.close()
+        for reconciler in self._reconcilers:
+            reconciler.close()
 
     def follow(self, name: str) -> None:
         """Apply the active conditions to a node's new processes, namespace or addresses."""
-        for holder in self._holders:
-            holder.follow(self._nodes[name])
+        for reconciler in self._reconcilers:
+            reconciler.follow(self._nodes[name])
 
     def follow_locations(self) -> None:
         """Update the cuts after nodes have changed namespace or address."""
@@ -165,8 +177,8 @@ class Timeline:
     def follow_peers(self) -> None:
         """Update the active conditions after nodes on other hosts have changed address."""
         self.follow_locations()
-        for holder in self._holders:
-            holder.follow_peers()
+        for reconciler in self._reconcilers:
+            reconciler.follow_peers()
 
     def concerns(self, name: str, *, moved: bool) -> bool:
         """Return whether an active condition affects a node's new process.
@@ -175,10 +187,12 @@ class Timeline:
         """
         state = self._state
         if any(
-            name in value for part, value in state.items() if value and part not in (*OF_LINKS, "versions")
+            name in section
+            for part, section in state.items()
+            if section and part not in (*OF_LINKS, "versions")
         ):
             return True
-        blocks = [b for part in OF_LINKS for b in (state.get(part) or {}).get("blocks") or ()]
+        blocks = [nodes for part in OF_LINKS for nodes in (state.get(part) or {}).get("blocks") or ()]
         return moved and any(name in block for block in blocks)
 
     @property
@@ -188,18 +202,21 @@ class Timeline:
 
     # --- validation and preparation
 
-    def _read(self, generation: int, raw: Mapping[str, Any]) -> Change:
+    def _parse_change(self, generation: int, raw: Mapping[str, Any]) -> Change:
+        """Validate a change, and precompute what applying it needs. Raises LookupError or ValueError."""
         state = raw.get("state") or {}
         status, cuts = state.get("status") or {}, desired_partitions.read(state)
         events = raw.get("events") or ()
         self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
-        self._known_anywhere(cuts.names())
-        for name, one in status.items():
-            check_operations(self._nodes[name], one.get("disk", ()))
-            signal_number(one.get("signal", "kill"))
-            if one["is"] not in (DOWN, PAUSED):
-                raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {one['is']!r}")
-        wiped = {name for name, one in status.items() if one.get("wipe") or one.get("disk")}
+        self._require_nodes_or_peers(cuts.names())
+        for name, node_status in status.items():
+            check_operations(self._nodes[name], node_status.get("disk", ()))
+            signal_number(node_status.get("signal", "kill"))
+            if node_status["is"] not in (DOWN, PAUSED):
+                raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
+        wiped = {
+            name for name, node_status in status.items() if node_status.get("wipe") or node_status.get("disk")
+        }
         self._check_versions(state.get("versions") or {})
         for event in events:
             if event["do"] == "reset":
@@ -211,26 +228,27 @@ class Timeline:
             signal_number(event.get("signal", "kill"))
             wiped |= set(event["nodes"] if event.get("wipe") else ())
         self._nodes.disks.record_outside_writes(self._nodes[name] for name in wiped)
-        prepared = {_CUTS: self._prepare(cuts) if self._cuts else None}
+        prepared = {_CUTS: self._prepare_cuts(cuts) if self._cuts else None}
         unknown = (
             set(state)
             - {"status", *desired_partitions.PARTS, "clocks", "versions"}
-            - {h.part for h in self._holders}
+            - {known.part for known in self._reconcilers}
         )
         if unknown:
             raise ValueError(f"this agent does not support these conditions: {', '.join(sorted(unknown))}")
-        for holder in self._holders:
-            prepared[holder.part] = holder.prepare(state.get(holder.part))
+        for reconciler in self._reconcilers:
+            prepared[reconciler.part] = reconciler.prepare(state.get(reconciler.part))
         return Change(generation, float(raw["at"]), str(raw.get("key", "")), state, events, prepared)
 
     def _check_versions(self, versions: Mapping[str, str]) -> None:
+        """Raise LookupError for an unknown node, or ValueError for a version that its node lacks."""
         self.require_nodes(versions)
         for name, version in versions.items():
             spec = self._nodes[name].spec
             if version != spec.version and version not in spec.versions:
                 raise ValueError(f"{name} has no version {version!r}")
 
-    def _prepare(self, cuts: DesiredPartitions) -> PreparedTransaction | receiver_tables.PreparedSets:
+    def _prepare_cuts(self, cuts: DesiredPartitions) -> PreparedTransaction | receiver_tables.PreparedSets:
         assert self._cuts
         return self._cuts.prepare(cuts, self._locations(), now())
 
@@ -238,7 +256,7 @@ class Timeline:
         """Return the nodes' locations, which are all of the type that ``self._cuts`` expects."""
         return self._nodes.places
 
-    def _known_anywhere(self, names: Iterable[str]) -> None:
+    def _require_nodes_or_peers(self, names: Iterable[str]) -> None:
         """Check names like ``require_nodes``, but also accept nodes on other hosts."""
         self.require_nodes(name for name in names if name not in self._nodes.peers)
 
@@ -251,31 +269,32 @@ class Timeline:
     # --- applying changes
 
     def _arm_timer(self) -> None:
+        """Set the timer for the next scheduled change, if there is one."""
         if self._change_timer:
             self._change_timer.cancel()
         at = self._schedule.next_at
-        self._change_timer = self._loop.at(at, self._due) if at is not None else None
+        self._change_timer = self._loop.at(at, self._apply_due_changes) if at is not None else None
 
-    def _due(self) -> None:
+    def _apply_due_changes(self) -> None:
         while change := self._schedule.due(now()):
             self._begin(change, _ignore_result)
         self._arm_timer()
 
     def _begin(self, change: Change, done: Callable[[list[str]], None]) -> None:
         """Apply a change in this order: cuts, reconcilers, resets, processes, clocks, node starts."""
-        began = now()
-        since = change.at if change.at > 0 else began
-        problems = self._begin_cuts(change)
-        left = 2  # one completion for all holders, and one for the clocks
+        began_at = now()
+        since = change.at if change.at > 0 else began_at
+        problems = self._apply_cuts(change)
+        pending = 2  # one completion for all reconcilers, and one for the clocks
 
-        def finished(more: list[str]) -> None:
-            nonlocal left
-            problems.extend(more)
-            left -= 1
-            if not left:
-                self._report_began(change, began, problems, done)
+        def part_done(part_problems: list[str]) -> None:
+            nonlocal pending
+            problems.extend(part_problems)
+            pending -= 1
+            if not pending:
+                self._report_began(change, began_at, problems, done)
 
-        self._begin_holders(change, since, finished)
+        self._apply_sections(change, since, part_done)
         for event in change.events:
             if event["do"] == "reset":
                 problems += self._reset(event)
@@ -283,11 +302,11 @@ class Timeline:
         self._nodes.reconcile(desired, since)
         for event in change.events:
             if event["do"] == "restart":
-                how = event.get("signal", "kill")
-                self._nodes.restart(event["nodes"], how, bool(event.get("wipe")), since)
+                signal_name = event.get("signal", "kill")
+                self._nodes.restart(event["nodes"], signal_name, bool(event.get("wipe")), since)
         self._state = change.state
         self._end_lapses(desired)
-        self._clocks.reconcile(change.state.get("clocks") or {}, self._nodes.all, finished)
+        self._clocks.reconcile(change.state.get("clocks") or {}, self._nodes.all, part_done)
         for event in change.events:
             if event["do"] == "start":
                 for name in event["nodes"]:
@@ -312,110 +331,119 @@ class Timeline:
     def _reset(self, event: Mapping[str, Any]) -> list[str]:
         """Reset connections and return error messages."""
         locations = self._nodes.places
-        done = reset(locations, read_pairs(event["pairs"], locations), own=self._nodes.all)
-        self._emit("reset", pairs=done.pairs, destroyed=done.destroyed, left=done.left)
-        return [f"reset: {text}" for text in done.problems]
+        result = reset(locations, read_pairs(event["pairs"], locations), own=self._nodes.all)
+        self._emit("reset", pairs=result.pairs, destroyed=result.destroyed, left=result.left)
+        return [f"reset: {text}" for text in result.problems]
 
-    def _begin_holders(self, change: Change, since: float, done: Callable[[list[str]], None]) -> None:
+    def _apply_sections(self, change: Change, since: float, done: Callable[[list[str]], None]) -> None:
         """Apply each changed state section, then call ``done`` once with all error messages."""
-        changed = [h for h in self._holders if change.state.get(h.part) != self._state.get(h.part)]
+        changed = [
+            candidate
+            for candidate in self._reconcilers
+            if change.state.get(candidate.part) != self._state.get(candidate.part)
+        ]
         problems: list[str] = []
-        left = len(changed)
+        pending = len(changed)
 
-        def one(holder: Reconciler, more: list[str]) -> None:
-            nonlocal left
-            problems.extend(more)
-            left -= 1
-            self._lapsed[holder.part].end_all(now())
-            self._lapsed[holder.part].mark_applied(now())
-            if not left:
+        def section_done(reconciler: Reconciler, section_problems: list[str]) -> None:
+            nonlocal pending
+            problems.extend(section_problems)
+            pending -= 1
+            self._lapses[reconciler.part].end_all(now())
+            self._lapses[reconciler.part].mark_applied(now())
+            if not pending:
                 done(problems)
 
-        for holder in changed:
-            desired = change.state.get(holder.part)
-            prepared = (change.prepared or {}).get(holder.part) or holder.prepare(desired)
-            holder.hold(desired, prepared, since, partial(one, holder))
+        for reconciler in changed:
+            desired = change.state.get(reconciler.part)
+            prepared = (change.prepared or {}).get(reconciler.part) or reconciler.prepare(desired)
+            reconciler.hold(desired, prepared, since, partial(section_done, reconciler))
         if not changed:
             done(problems)
 
     def _report_began(
-        self, change: Change, began: float, problems: list[str], done: Callable[[list[str]], None]
+        self, change: Change, began_at: float, problems: list[str], done: Callable[[list[str]], None]
     ) -> None:
-        times = {"at": round(began, 6), "done": round(now(), 6), "asked": change.at}
+        """Emit ``began_at`` for a change that has been applied, and pass its errors to ``done``."""
+        times = {"at": round(began_at, 6), "done": round(now(), 6), "asked": change.at}
         self._emit("began", **times, generation=change.generation, key=change.key, problems=problems)
         done(problems)
 
-    def _begin_cuts(self, change: Change) -> list[str]:
-        desired, held = desired_partitions.read(change.state), desired_partitions.read(self._state)
-        if desired == held:
+    def _apply_cuts(self, change: Change) -> list[str]:
+        """Apply a change's partitions if they differ from the active ones, and return any errors."""
+        desired, active = desired_partitions.read(change.state), desired_partitions.read(self._state)
+        if desired == active:
             return []
         if self._cuts is None:
-            return [f"partitions: {self._no_cuts}"]
+            return [f"partitions: {self._no_cuts_reason}"]
         instant = now()
         self._check_partitions(instant)
         try:
-            prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare(desired)
+            prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare_cuts(desired)
             self._cuts.commit(prepared, instant)
         except OSError as problem:
             return [f"partitions: {problem}"]
-        self._lapsed[_CUTS].end_all(instant)
-        self._lapsed[_CUTS].mark_applied(now())
+        self._lapses[_CUTS].end_all(instant)
+        self._lapses[_CUTS].mark_applied(now())
         return []
 
     # --- periodic checks
 
     def _tick(self) -> None:
+        """Periodically enforce the lease, and check that the active faults are still in effect."""
         instant = now()
         self._loop.after_about(_TICK_S, self._tick)
-        coming = self._schedule.next_at
-        if coming is not None and coming - instant < _READY_AHEAD_S:
+        next_change_at = self._schedule.next_at
+        if next_change_at is not None and next_change_at - instant < _READY_AHEAD_S:
             return  # do not delay an imminent change
         if self._lease.just_expired(_boot_time()):
-            self.heal("lease", lambda left: self._emit("lease", left=left))
+            self.heal("lease", lambda problems: self._emit("lease", left=problems))
         self._check_partitions(instant)
-        if self._cuts and not self._cuts.cutting and coming is None and not self._state.get("links"):
+        if self._cuts and not self._cuts.cutting and next_change_at is None and not self._state.get("links"):
             # Removing a chain drops the namespace's queued packets, so link faults must have ended.
             with contextlib.suppress(OSError):  # tried again at the next tick
                 self._cuts.rest()
         if instant >= self._next_scan:
             self._check_processes()
-            for holder in self._holders:
-                self._lapsed[holder.part].record_check(
-                    holder.find_drift(instant) if self._state.get(holder.part) else {}, instant
+            for reconciler in self._reconcilers:
+                self._lapses[reconciler.part].record_check(
+                    reconciler.find_drift(instant) if self._state.get(reconciler.part) else {}, instant
                 )
             self._next_scan = instant + max(_SCAN_INTERVAL_S, (now() - instant) / _SCAN_CPU_SHARE)
 
     def _check_partitions(self, instant: float) -> None:
+        """Record whether the active partition rules are intact at the time ``instant``."""
         if self._cuts is None or not self._cuts.cutting:
             return
         try:
-            missing = self._cuts.check()
+            damage = self._cuts.check()
         except OSError as problem:
-            missing = f"the partition rules cannot be read back: {problem}"
-        self._lapsed[_CUTS].record_check({None: missing} if missing else {}, instant)
+            damage = f"the partition rules cannot be read back: {problem}"
+        self._lapses[_CUTS].record_check({None: damage} if damage else {}, instant)
 
     def _check_processes(self) -> None:
+        """Record a lapse for each node that should be down or paused but has a running process."""
         checked_at = now()
         watched = [
-            n
-            for n in self._nodes.all.values()
-            if n.want.status in (DOWN, PAUSED) and n.task is None and not n.starting
+            candidate
+            for candidate in self._nodes.all.values()
+            if candidate.want.status in (DOWN, PAUSED) and candidate.task is None and not candidate.starting
         ]
         by_node = self._nodes.members(watched) if watched else {}
         lapses: dict[str, dict[str | None, str]] = {DOWN: {}, PAUSED: {}}
         for node in watched:
             members = by_node[node.name]
-            escaped = [m for m in members if self._escaped(node, m)]
+            escaped = [member for member in members if self._runs_despite_fault(node, member)]
             if escaped:
-                listing = ", ".join(f"{m.comm} ({m.pid})" for m in escaped)
+                listing = ", ".join(f"{member.comm} ({member.pid})" for member in escaped)
                 lapses[node.want.status][node.name] = f"running: {listing}"
         for status, reasons in lapses.items():
             settled_at: dict[str | None, float] = {
                 name: self._nodes[name].settled_at for name in reasons if name
             }
-            self._lapsed[status].record_check(reasons, checked_at, settled_at)
+            self._lapses[status].record_check(reasons, checked_at, settled_at)
 
-    def _escaped(self, node: Node, member: Member) -> bool:
+    def _runs_despite_fault(self, node: Node, member: Member) -> bool:
         """Return whether a process runs despite a fault. New processes are handled separately."""
         new = self._nodes.is_new(node, member)
         if node.want.status == DOWN:
@@ -426,10 +454,10 @@ class Timeline:
         """Close the open reports of ineffective faults for conditions that are no longer active."""
         instant = now()
         for kind in (DOWN, PAUSED):
-            still = [name for name, want in desired.items() if want.status == kind]
-            self._lapsed[kind].end_all(instant, but=still)
+            still_faulted = [name for name, want in desired.items() if want.status == kind]
+            self._lapses[kind].end_all(instant, but=still_faulted)
         if not any(self._state.get(part) for part in desired_partitions.PARTS):
-            self._lapsed[_CUTS].end_all(instant)
+            self._lapses[_CUTS].end_all(instant)
 
 
 def _ignore_result(problems: list[str]) -> None:
@@ -441,6 +469,7 @@ def _boot_time() -> float:
 
 
 def _make_cuts() -> tuple[SwitchPartitions | None, str]:
+    """Create the local driver's partition table. Return (None, reason) if nftables is unusable."""
     try:
         return SwitchPartitions(), ""
     except OSError as problem:

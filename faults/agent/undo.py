@@ -15,7 +15,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 FILE, NEW = "undo.jsonl", ".new"
-_MOST_CLOSED = 4096
+_MAX_CLOSED = 4096
 """The number of closed records above which the file is compacted."""
 
 Record = dict[str, Any]
@@ -32,7 +32,7 @@ def start_ticks(pid: int) -> int:
             stat = file.read(1024)
     except OSError:
         return 0
-    return int(stat[stat.rindex(b")") + 2 :].split()[19])
+    return int(stat[stat.rindex(b")") + 2 :].split()[19])  # the starttime field
 
 
 def same_process(record: Mapping[str, Any]) -> bool:
@@ -58,12 +58,12 @@ class UndoLog:
         self.holder: Mapping[str, Any] | None = None
         """The owning run (``run``, ``owner``, ``since``), stored in each record's ``of`` field."""
         self._records: dict[int, Record] = {}
-        self._last = 0
-        self._closed = 0
-        self._unreported: list[int] = []
+        self._last_number = 0
+        self._closed_count = 0
+        self._unwritten_closures: list[int] = []
         self._fd = -1
         if self._path is not None:
-            self._records, self._last, valid_length = _read(self._path)
+            self._records, self._last_number, valid_length = _read(self._path)
             self._fd = os.open(self._path, _FLAGS, 0o600)
             os.ftruncate(self._fd, valid_length)
 
@@ -78,23 +78,23 @@ class UndoLog:
         """
         if not self.takes(what):
             return 0
-        record = {"n": self._last + 1, "what": what, **fields}
+        record = {"n": self._last_number + 1, "what": what, **fields}
         if self.holder:
             record["of"] = self.holder
-        self._append(_line(record))
-        self._last += 1
-        self._records[self._last] = record
-        return self._last
+        self._append(_encode_line(record))
+        self._last_number += 1
+        self._records[self._last_number] = record
+        return self._last_number
 
     def done(self, number: int) -> None:
         """Close a record. This never raises: a failed write is retried with the next write."""
         if self._records.pop(number, None) is None:
             return
-        self._unreported.append(number)
-        self._closed += 1
+        self._unwritten_closures.append(number)
+        self._closed_count += 1
         with contextlib.suppress(OSError):
-            if self._closed > _MOST_CLOSED:
-                self._renew()
+            if self._closed_count > _MAX_CLOSED:
+                self._compact()
             else:
                 self._append(b"")
 
@@ -110,58 +110,59 @@ class UndoLog:
 
     def _append(self, line: bytes) -> None:
         """Append pending closures and ``line``, rolling back a partial write."""
-        data = b"".join(_line({"done": n}) for n in self._unreported) + line
-        before = os.fstat(self._fd).st_size
+        data = b"".join(_encode_line({"done": number}) for number in self._unwritten_closures) + line
+        size_before = os.fstat(self._fd).st_size
         try:
             if os.write(self._fd, data) < len(data):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), self._path)
         except OSError:
-            os.ftruncate(self._fd, before)
+            os.ftruncate(self._fd, size_before)
             raise
-        self._unreported.clear()
+        self._unwritten_closures.clear()
 
-    def _renew(self) -> None:
+    def _compact(self) -> None:
+        """Atomically replace the file with one that holds only the open records. Raises OSError."""
         assert self._path is not None
-        self._closed = 0
-        fresh = self._path + NEW
-        fd = os.open(fresh, _FLAGS | os.O_TRUNC, 0o600)
-        data = b"".join(map(_line, self._records.values()))
+        self._closed_count = 0
+        new_path = self._path + NEW
+        fd = os.open(new_path, _FLAGS | os.O_TRUNC, 0o600)
+        data = b"".join(map(_encode_line, self._records.values()))
         if os.write(fd, data) < len(data):
             os.close(fd)
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), fresh)
-        os.replace(fresh, self._path)
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), new_path)
+        os.replace(new_path, self._path)
         os.close(self._fd)
         self._fd = fd
-        self._unreported.clear()
+        self._unwritten_closures.clear()
 
 
 _FLAGS = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW
 
 
-def _line(value: Record) -> bytes:
+def _encode_line(value: Record) -> bytes:
     return json.dumps(value).encode() + b"\n"
 
 
 def _read(path: str) -> tuple[dict[int, Record], int, int]:
     """Return the open records by number, the highest number, and the bytes in complete lines."""
     records: dict[int, Record] = {}
-    last = 0
+    last_number = 0
     try:
         with open(path, "rb") as file:
             data = file.read()
     except FileNotFoundError:
-        return records, last, 0
+        return records, last_number, 0
     valid_length = data.rfind(b"\n") + 1
     for line in data[:valid_length].splitlines():
         try:
-            value = json.loads(line)
-            if "done" in value:
-                records.pop(value["done"], None)
+            entry = json.loads(line)
+            if "done" in entry:
+                records.pop(entry["done"], None)
                 continue
-            number = int(value["n"])
-            value["what"]
+            number = int(entry["n"])
+            entry["what"]  # a record without a kind raises KeyError
         except (ValueError, KeyError, TypeError, OverflowError):
             continue
-        records[number] = {**value, "n": number}
-        last = max(last, number)
-    return records, last, valid_length
+        records[number] = {**entry, "n": number}
+        last_number = max(last_number, number)
+    return records, last_number, valid_length

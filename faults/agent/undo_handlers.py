@@ -33,25 +33,26 @@ def undo_all(
 ) -> tuple[list[Record], list[Record]]:
     """Undo records in reverse order, calling ``done(n)`` after each success.
 
-    Return the undone records and the failed records. Each failed record has its reason in ``why``.
+    Return the undone records and the failed records. Each failed record has its reason in ``error``.
     """
     undone: list[Record] = []
-    left: list[Record] = []
-    for record in sorted(records, key=lambda r: r["n"], reverse=True):
-        why = _undo(record)
-        if why is None:
+    failed: list[Record] = []
+    for record in sorted(records, key=lambda entry: entry["n"], reverse=True):
+        error = _undo(record)
+        if error is None:
             undone.append(record)
             done(record["n"])
         else:
-            left.append({**record, "why": why})
-    return undone, left
+            failed.append({**record, "why": error})
+    return undone, failed
 
 
 def _undo(record: Record) -> str | None:
-    act = UNDO.get(record["what"])
-    if act is None:
+    """Run a record's undo handler, and return an error message or None. Never raises."""
+    handler = UNDO.get(record["what"])
+    if handler is None:
         return f"this version of the agent cannot undo {record['what']!r}"
     try:
-        return act(record)
+        return handler(record)
     except Exception as problem:  # continue with the remaining records
         return f"{type(problem).__name__}: {problem}"

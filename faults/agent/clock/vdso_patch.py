@@ -197,7 +197,8 @@ class Target:
                 i for i, (actual, expected) in enumerate(zip(image, plan.image)) if actual != expected
             )
             raise Refusal(
-                f"its vDSO differs from the kernel's at {first_difference:#x}: a debugger or another tool has modified it"
+                f"its vDSO differs from the kernel's at {first_difference:#x}: a debugger or another tool "
+                "has modified it"
             )
         return is_patched
 

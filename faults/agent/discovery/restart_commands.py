@@ -81,7 +81,7 @@ def run_restart_command(
             finish(error, CommandFailure)
 
     def start_if_stopped(state: SupervisorState) -> bool:
-        """Leave the node to its restart policy, if any: ``start_command`` would kill the policy's instance."""
+        """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
         nonlocal state_before_start, exit_count
         if state.status in ("running", "restarting") and now() < deadline:
             return False

@@ -231,8 +231,8 @@ def lock_message(holder: Mapping[str, Any]) -> str:
     if holder.get("client") is False:
         remaining_s = float(holder.get("ends_in_s") or 0)
         text += (
-            f"; its runner has disconnected, and its faults heal within {remaining_s:.0f} s: try again then, or "
-            "heal the host"
+            f"; its runner has disconnected, and its faults heal within {remaining_s:.0f} s: try again then, "
+            "or heal the host"
         )
     return text
 

@@ -82,9 +82,9 @@ def was_used_within(folder: StateFolder, within: str) -> bool:
 def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dict[str, Any]:
     """Acquire the folder's lock, terminating a daemon that has no client.
 
-    Returns the lock, or the description of a daemon that is in use. ``open_records`` receives the open records of a
-    terminated daemon, which undoes them itself. Raises TimeoutError, or FileNotFoundError if the folder is
-    removed meanwhile.
+    Returns the lock, or the description of a daemon that is in use. ``open_records`` receives the open
+    records of a terminated daemon, which undoes them itself. Raises TimeoutError, or FileNotFoundError if the
+    folder is removed meanwhile.
     """
     started_at = time.monotonic()
     while True:
@@ -97,19 +97,16 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
         daemon = _query_status(folder)
         if daemon and daemon["client"]:
             return daemon
-        waited_s = time.monotonic() - started_at
-        if daemon and waited_s > _RECONNECT_S:
+        waited = time.monotonic() - started_at
+        if daemon and waited > _RECONNECT_S:
             open_records[:] = read_open(folder.path) or open_records
             _terminate(daemon)
         elif (
-            not daemon
-            and waited_s > _STATUS_TIMEOUT_S
-            and (holder := folder.holder())
-            and holder.get("since")
+            not daemon and waited > _STATUS_TIMEOUT_S and (holder := folder.holder()) and holder.get("since")
         ):
             open_records[:] = read_open(folder.path) or open_records
             _terminate(holder)  # an unresponsive daemon cannot be serving a client
-        if waited_s > _LOCK_S:
+        if waited > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
             )

@@ -106,9 +106,7 @@ class KernelDelays:
         self._files.close_unused()
 
     def _throttled_s(self, cgroup: str) -> float:
-        """Return the time for which a cgroup was throttled. Cgroup v2 reports microseconds, and v1
-        nanoseconds.
-        """
+        """Return the seconds for which a cgroup was throttled (v2 counts microseconds, v1 nanoseconds)."""
         match = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
         return int(match[2]) / (1e6 if match[1] == b"usec" else 1e9) if match else 0.0
 

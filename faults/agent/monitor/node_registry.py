@@ -191,7 +191,7 @@ class WatchedNodes:
         return max((node.index for node in self._nodes.values()), default=-1) + 1
 
     def _differs(self, name: str, opened_node: tuple[str, int, tuple[int, int]] | None) -> bool:
-        """Return whether the result of ``_open_node`` (None: removal) changes a node's address or namespace."""
+        """Return whether a result of ``_open_node`` (None: removal) changes the address or namespace."""
         old = self._nodes[name]
         return opened_node is None or (old.address, old.identity) != (opened_node[0], opened_node[2])
 

@@ -30,7 +30,7 @@ CALM_S = 5.0
 """After this long without a change, larger networks read connections only every second sample."""
 LISTENED_S = 5.0
 """The maximum age of the listening ports in a sample."""
-_CLOSE = 0.9  # fraction of the interval after which an incomplete sample is emitted
+_EMIT_FRACTION = 0.9  # fraction of the interval after which an incomplete sample is emitted
 
 
 @dataclass(frozen=True)
@@ -76,7 +76,10 @@ class _Target:
         self.height: int | str | None = None  # last queried
 
     def due(self, now: float, every: float) -> Query | None:
-        """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart."""
+        """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart.
+
+        ``every`` is the sampling interval. A query that is due within half an interval is sent in this round.
+        """
         entry = self.entry
         if self.exchange is not None or now < self.next - every / 2:
             return None
@@ -105,28 +108,28 @@ class RoundObserver:
         udp: UdpFlows,
     ) -> None:
         self._loop, self._nodes, self._router = loop, nodes, asker
-        self._sockets, self._sweeper, self._udp = sockets, sweeper, udp
-        self._emit, self._behind = emit, behind
+        self._sockets, self._scanner, self._udp = sockets, sweeper, udp
+        self._emit, self._is_backlogged = emit, behind
         self._config: SamplingConfig | None = None
         self._targets: Sequence[_Target] = ()
         self._round = 0
-        self._began = self._due = 0.0
-        self._left = 0  # outstanding parts of this round
+        self._round_started_at = self._round_due_at = 0.0
+        self._pending_parts = 0  # outstanding parts of this round
         self._timers: list[MonitorTimer] = []
         self._table: Table | None = None  # read in this round
-        self._fresh: dict[End, bool] | None = None  # as of the last graph comparison
+        self._alive_endpoints: dict[End, bool] | None = None  # as of the last graph comparison
         self._listening: Mapping[str, list[int]] = {}  # as of the last graph comparison
         self._read_at = 0.0  # when the tables were read last
         self._shape: tuple[Any, ...] | None = None  # last reported
         self._reach: dict[str, Any] | None = None  # last reported
         self._processes: dict[str, ProcessSummary] = {}  # last reported
-        self._seen: dict[str, ProcessSummary] = {}  # in this round
-        self._sweeping = False
+        self._current_processes: dict[str, ProcessSummary] = {}  # in this round
+        self._is_scanning = False
         self._scanned_at = 0.0
         self.is_quiet = False
         """Whether the runner has announced a period without faults."""
         self._last_activity = 0.0
-        self._skips = False
+        self._skips_connections = False
         """Whether this round leaves the connections out."""
 
     def mark_changed(self) -> None:
@@ -143,13 +146,13 @@ class RoundObserver:
         self.mark_changed()
         self._config = wanted
         self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
-        self._shape = self._reach = self._table = self._fresh = None
+        self._shape = self._reach = self._table = self._alive_endpoints = None
         self._read_at = monotonic()
         self._processes = {}
         self._round += 1
         if wanted is not None:
-            first = max(wanted.at, monotonic())
-            self._timers = [self._loop.at(first, lambda: self._begin(first))]
+            first_round_at = max(wanted.at, monotonic())
+            self._timers = [self._loop.at(first_round_at, lambda: self._begin_round(first_round_at))]
 
     def heights(self, of: Mapping[str, int | str], calls: Mapping[str, Any] | None = None) -> list[str]:
         """Set the height for each query key in the next round, replacing any pending height.
@@ -157,7 +160,7 @@ class RoundObserver:
         ``calls`` has the serialized requests of gRPC queries. Return the keys that are not height queries.
         Raises Refused, in which case nothing changes.
         """
-        targets = {t.key: t for t in self._targets if t.entry.by_height}
+        targets = {target.key: target for target in self._targets if target.entry.by_height}
         queries = {
             key: (height, targets[key].entry.of(height, (calls or {}).get(key)))
             for key, height in of.items()
@@ -169,134 +172,153 @@ class RoundObserver:
 
     def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
         """Replace fields of the queries with these keys. Raises Refused, in which case nothing changes."""
-        amended = [(t, t.entry.amended(of[t.key])) for t in self._targets if t.key in of]
+        amended = [
+            (candidate, candidate.entry.amended(of[candidate.key]))
+            for candidate in self._targets
+            if candidate.key in of
+        ]
         for target, entry in amended:
             if target.entry.is_incomplete:  # a slow query must not wait a whole interval for its first poll
-                target.next = self._due
+                target.next = self._round_due_at
             target.entry = entry
 
-    def _begin(self, due: float) -> None:
-        desired = self._config
-        if desired is None:
+    def _begin_round(self, due_at: float) -> None:
+        """Start the sampling round that was due at ``due_at``, and schedule the next one.
+
+        A round reads the process states, may scan reachability, reads the connections and then sends the
+        queries.
+        """
+        config = self._config
+        if config is None:
             return
         self._round += 1
-        this = self._round
-        self._began = now = monotonic()
-        following = due + desired.every
-        if following < now:  # skip missed rounds
-            following += ((now - following) // desired.every + 1) * desired.every
+        round_id = self._round
+        self._round_started_at = now = monotonic()
+        next_round_at = due_at + config.every
+        if next_round_at < now:  # skip missed rounds
+            next_round_at += ((now - next_round_at) // config.every + 1) * config.every
         self._timers = [
-            self._loop.at(following, lambda: self._begin(following)),
-            self._loop.at(now + _CLOSE * (following - now), lambda: self._close(this)),
+            self._loop.at(next_round_at, lambda: self._begin_round(next_round_at)),
+            self._loop.at(now + _EMIT_FRACTION * (next_round_at - now), lambda: self._close(round_id)),
         ]
-        self._seen = summarize_processes(self._nodes, self._nodes.home) if desired.processes else {}
+        self._current_processes = (
+            summarize_processes(self._nodes, self._nodes.home) if config.processes else {}
+        )
         self._table = None
-        self._left = 1
-        self._due = due
+        self._pending_parts = 1  # sending the queries is one part
+        self._round_due_at = due_at
         is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
-        if desired.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+        if config.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
             self._scanned_at = now
-            self._sweep(this)
+            self._start_scan(round_id)
         is_calm = now - self._last_activity > CALM_S and len(self._nodes) > SCANNED_NODES
-        self._skips = is_calm and not self._skips
-        if desired.sockets:
+        self._skips_connections = is_calm and not self._skips_connections  # every second round
+        if config.sockets:
             # Read the socket tables first: reading blocks the loop and would delay response timestamps.
             self._loop.task(
                 self._read_connections(),
-                lambda table: self._on_socket_table(this, table),
-                lambda error: self._on_socket_error(this, error),
+                lambda table: self._on_socket_table(round_id, table),
+                lambda error: self._on_socket_error(round_id, error),
             )
         else:
-            self._query(this)
+            self._send_queries(round_id)
 
     def _read_connections(self) -> Task[Table | None]:
+        """Read the UDP counters and, unless this round skips them, the socket tables."""
         table = None
-        if not self._skips:
+        if not self._skips_connections:
             table = yield from self._sockets.table(None, listened_s=LISTENED_S)
             yield from self._udp.detect(table)
         yield from self._udp.read()
         return table
 
-    def _on_socket_table(self, this: int, table: Table | None) -> None:
-        if this == self._round:
+    def _on_socket_table(self, round_id: int, table: Table | None) -> None:
+        """Keep the socket tables and send the queries, unless a later round has begun."""
+        if round_id == self._round:
             if table is not None:
                 self._table, self._read_at = table, table.at
-            self._query(this)
+            self._send_queries(round_id)
 
-    def _on_socket_error(self, this: int, error: Exception) -> None:
+    def _on_socket_error(self, round_id: int, error: Exception) -> None:
+        """Report that the socket tables are unreadable, and continue the round without them."""
         self._emit({"event": "problem", "at": monotonic(), "text": f"sockets: {error}"})
-        if this == self._round:
-            self._query(this)
+        if round_id == self._round:
+            self._send_queries(round_id)
 
-    def _sweep(self, this: int) -> None:
-        if self._sweeping:
+    def _start_scan(self, round_id: int) -> None:
+        """Start a reachability scan as a part of this round, unless one is still running."""
+        if self._is_scanning:
             return
-        self._sweeping = True
-        self._left += 1
+        self._is_scanning = True
+        self._pending_parts += 1
 
-        def end(problem: str | None) -> None:
-            self._sweeping = False
+        def on_scan_ended(problem: str | None) -> None:
+            self._is_scanning = False
             if problem is not None:
                 self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
-            self._in(this)
+            self._part_done(round_id)
 
-        self._sweeper.scan(None, lambda _: end(None), lambda error: end(str(error)))
+        self._scanner.scan(None, lambda _: on_scan_ended(None), lambda error: on_scan_ended(str(error)))
 
-    def _query(self, round_id: int) -> None:
+    def _send_queries(self, round_id: int) -> None:
+        """Send the queries that are due. The round also waits for unanswered every-round queries."""
         config = self._config
         assert config is not None
         for target in self._targets:
-            query = target.due(self._due, config.every)
+            query = target.due(self._round_due_at, config.every)
             if query is not None:
-                self._left += 1
+                self._pending_parts += 1
                 timeout = target.entry.timeout or config.timeout
-                target.sent = self._began
-                exchange = self._router.ask(query, timeout, self._settled(round_id, target))
+                target.sent = self._round_started_at
+                exchange = self._router.ask(query, timeout, self._outcome_callback(round_id, target))
                 target.exchange = exchange if exchange.done is not None else None  # may fail immediately
             elif target.exchange is not None and not target.entry.seldom:
-                self._left += 1
-                target.exchange.done = self._settled(round_id, target)
-        self._in(round_id)
+                self._pending_parts += 1
+                target.exchange.done = self._outcome_callback(round_id, target)
+        self._part_done(round_id)
 
-    def _settled(self, this: int, target: _Target) -> Callable[[QueryResult], None]:
-        def settle(outcome: QueryResult) -> None:
+    def _outcome_callback(self, round_id: int, target: _Target) -> Callable[[QueryResult], None]:
+        """Return the callback that stores a query's outcome and counts it as a part of this round."""
+
+        def record_outcome(outcome: QueryResult) -> None:
             target.exchange, target.outcome, target.outcome_sent = None, outcome, target.sent
             if outcome.why == "refused":  # the node did no work, and may be back long before the next poll
-                target.next = self._due
-            self._in(this)
+                target.next = self._round_due_at
+            self._part_done(round_id)
 
-        return settle
+        return record_outcome
 
-    def _in(self, this: int) -> None:
-        if this == self._round and self._left:
-            self._left -= 1
-            if not self._left:
-                self._close(this)
+    def _part_done(self, round_id: int) -> None:
+        """Count one part of a round as complete, and emit the sample after the last part."""
+        if round_id == self._round and self._pending_parts:
+            self._pending_parts -= 1
+            if not self._pending_parts:
+                self._close(round_id)
 
-    def _close(self, this: int) -> None:
+    def _close(self, round_id: int) -> None:
         """Emit the changes of this round. Under backpressure, keep responses for a later sample."""
-        desired = self._config
-        if this != self._round or desired is None:
+        config = self._config
+        if round_id != self._round or config is None:
             return
         self._timers[-1].cancel()
-        self._left = 0
+        self._pending_parts = 0
         now = monotonic()
         for target in self._targets:
-            timeout = target.entry.timeout or desired.timeout
+            timeout = target.entry.timeout or config.timeout
             if target.exchange is not None and now - target.exchange.asked >= timeout:
                 target.exchange.expire()
-        if self._behind():
+        if self._is_backlogged():
             return
         self._emit(
             {
                 "event": "sample",
-                "at": self._began,
-                "took_s": now - self._began,
+                "at": self._round_started_at,
+                "took_s": now - self._round_started_at,
                 **self._collect_outcomes(),
                 "sockets": self._changed_graph(),
                 **({"udp": udp} if (udp := self._udp.report()) else {}),
                 "reach": self._changed_reach(),
-                "swept": self._sweeper.latest.at if self._sweeper.latest is not None else None,
+                "swept": self._scanner.latest.at if self._scanner.latest is not None else None,
                 **self._changed_processes(),
                 **({"unread_s": now - self._read_at} if self._is_unread() else {}),
             }
@@ -313,8 +335,8 @@ class RoundObserver:
             outcome, target.outcome = target.outcome, None
             if outcome is None:
                 continue
-            answers[target.key] = _responds(outcome)
-            if target.outcome_sent < self._began:
+            answers[target.key] = _answer_status(outcome)
+            if target.outcome_sent < self._round_started_at:
                 sent_at[target.key] = target.outcome_sent
             if target.height is not None:
                 heights[target.key] = target.height
@@ -328,47 +350,64 @@ class RoundObserver:
         return {**fields, **({"asked": heights} if heights else {}), **({"sent": sent_at} if sent_at else {})}
 
     def _changed_processes(self) -> dict[str, Any]:
-        previous, self._processes = self._processes, self._seen
-        changed = {n: summary for n, summary in self._seen.items() if previous.get(n) != summary}
+        """Return the sample's fields for the nodes whose processes changed since the last sample."""
+        previous, self._processes = self._processes, self._current_processes
+        changed = {
+            name: summary
+            for name, summary in self._current_processes.items()
+            if previous.get(name) != summary
+        }
         if changed:
             self.mark_changed()
             for target in self._targets:  # responses from before a restart are void
                 if target.entry.node in changed and target.entry.node in previous:
-                    target.next = self._due
+                    target.next = self._round_due_at
         return {
-            "processes": {n: summary.state for n, summary in changed.items()},
-            "born": {n: summary.start_time() for n, summary in changed.items()},
+            "processes": {name: summary.state for name, summary in changed.items()},
+            "born": {name: summary.start_time() for name, summary in changed.items()},
         }
 
     def _is_unread(self) -> bool:
         """Return whether this sample should include connections but they could not be read."""
-        return self._config is not None and self._config.sockets and self._table is None and not self._skips
+        return (
+            self._config is not None
+            and self._config.sockets
+            and self._table is None
+            and not self._skips_connections
+        )
 
     def _changed_graph(self) -> dict[str, Any] | None:
+        """Return the peer graph if it has changed since it was last reported, otherwise None."""
         table = self._table
         if table is None:
             return None
-        fresh = table.fresh()
-        if fresh is not None and fresh == self._fresh and table.listening == self._listening:
+        alive_endpoints = table.fresh()
+        if (
+            alive_endpoints is not None
+            and alive_endpoints == self._alive_endpoints
+            and table.listening == self._listening
+        ):
             return None
-        self._fresh, self._listening = fresh, table.listening
+        self._alive_endpoints, self._listening = alive_endpoints, table.listening
         graph = table.graph()
-        now = shape(graph)
-        if now == self._shape:
+        graph_shape = shape(graph)
+        if graph_shape == self._shape:
             return None
-        self._shape = now
+        self._shape = graph_shape
         self.mark_changed()
         return graph
 
     def _changed_reach(self) -> dict[str, Any] | None:
-        swept = self._sweeper.latest
-        if swept is None or swept.reach == self._reach:
+        """Return the latest reachability matrix if it differs from the last reported one, otherwise None."""
+        scan = self._scanner.latest
+        if scan is None or scan.reach == self._reach:
             return None
-        self._reach = swept.reach
-        return swept.reach
+        self._reach = scan.reach
+        return scan.reach
 
 
-def _responds(outcome: QueryResult) -> bool | str:
+def _answer_status(outcome: QueryResult) -> bool | str:
+    """Return True for a 2xx response, otherwise the reason why the query failed."""
     if outcome.status == 0:
         return outcome.why
     if 200 <= outcome.status < 300:

@@ -13,7 +13,7 @@ from faults.agent.node_state import Emit
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
 
-_MOST_OUTPUT = 64 << 10
+_MAX_OUTPUT_BYTES = 64 << 10
 _AUXILIARY_ENV = {"SEATRIAL_BESIDE": "1"}
 """The environment marker by which the monitor process recognises auxiliary programs."""
 
@@ -26,11 +26,11 @@ class Command:
 
     def __init__(self, loop: Loop, foreign: ExcludedProcesses, answer: Callback) -> None:
         self._loop = loop
-        self._foreign = foreign
+        self._excluded = foreign
         self._reply = answer
         self._output = bytearray()
-        self._log = -1
-        self._pipe = -1
+        self._log_fd = -1
+        self._stdout_fd = -1
         self._timer: Timer | None = None
 
     def run(
@@ -45,49 +45,52 @@ class Command:
     ) -> None:
         """Start the program asynchronously. Raises OSError if opening the log or forking fails."""
         if log:
-            self._log = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
-        self._pipe, write_fd = os.pipe2(os.O_CLOEXEC)
-        null = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
+            self._log_fd = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        self._stdout_fd, write_fd = os.pipe2(os.O_CLOEXEC)
+        null_fd = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
         try:
-            outputs = (write_fd, self._log if self._log >= 0 else null)
+            outputs = (write_fd, self._log_fd if self._log_fd >= 0 else null_fd)
             child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=outputs, namespace=namespace)
         finally:
             os.close(write_fd)
-            os.close(null)
-        self._foreign.sessions.add(child.pid)
-        os.set_blocking(self._pipe, False)
-        self._loop.when_readable(self._pipe, self._read)
-        self._loop.when_readable(child.pidfd, lambda: self._ended(child))
+            os.close(null_fd)
+        self._excluded.sessions.add(child.pid)
+        os.set_blocking(self._stdout_fd, False)
+        self._loop.when_readable(self._stdout_fd, self._read)
+        self._loop.when_readable(child.pidfd, lambda: self._on_exit(child))
         if timeout:
             self._timer = self._loop.after(timeout, lambda: self._on_timeout(child, argv, timeout))
 
     def _read(self) -> None:
+        """Capture the available stdout up to the size limit, and copy it to the log."""
         while True:
             try:
-                block = os.read(self._pipe, 1 << 16)
+                block = os.read(self._stdout_fd, 1 << 16)
             except BlockingIOError:
                 return
             if not block:
-                self._loop.forget(self._pipe)
+                self._loop.forget(self._stdout_fd)
                 return
-            self._output += block[: max(0, _MOST_OUTPUT - len(self._output))]
-            if self._log >= 0:
-                os.write(self._log, block)
+            self._output += block[: max(0, _MAX_OUTPUT_BYTES - len(self._output))]
+            if self._log_fd >= 0:
+                os.write(self._log_fd, block)
 
     def _on_timeout(self, child: Child, argv: Sequence[str], timeout: float) -> None:
+        """Kill the program's process group and reply with an error. Its exit then sends no second reply."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
         error = f"{argv[0]} did not exit within {timeout:g} s"
         reply, self._reply = self._reply, lambda *_: None
         reply(None, error)
 
-    def _ended(self, child: Child) -> None:
-        code = _reap(self._loop, self._foreign, child)
+    def _on_exit(self, child: Child) -> None:
+        """Reap the program, and reply with its exit code and output, or with the reason it did not start."""
+        code = _reap(self._loop, self._excluded, child)
         self._read()
-        self._loop.forget(self._pipe)
-        os.close(self._pipe)
-        if self._log >= 0:
-            os.close(self._log)
+        self._loop.forget(self._stdout_fd)
+        os.close(self._stdout_fd)
+        if self._log_fd >= 0:
+            os.close(self._log_fd)
         if self._timer:
             self._timer.cancel()
         error = result_of(child.status)
@@ -116,36 +119,37 @@ def execute(
     """
     child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
     foreign.sessions.add(child.pid)
-    failed = False
+    exec_failed = False
 
-    def reached() -> None:
-        nonlocal failed
+    def reply_exec_result() -> None:
+        nonlocal exec_failed
         loop.forget(child.status)
         error = result_of(child.status)
         os.close(child.status)
-        failed = error is not None
+        exec_failed = error is not None
         answer(None if error else {"pid": child.pid}, error)
 
-    def ended() -> None:
-        if child.status in status_open:
-            status_open.clear()
-            reached()
+    def on_exit() -> None:
+        if child.status in unread_status_fds:
+            unread_status_fds.clear()
+            reply_exec_result()
         code = _reap(loop, foreign, child)
-        if not failed:
+        if not exec_failed:
             emit("exec-exit", pid=child.pid, code=code)
 
-    def first() -> None:
-        status_open.clear()
-        reached()
+    def on_status_readable() -> None:
+        unread_status_fds.clear()
+        reply_exec_result()
 
-    status_open = {child.status}
-    loop.when_readable(child.status, first)
-    loop.when_readable(child.pidfd, ended)
+    unread_status_fds = {child.status}
+    loop.when_readable(child.status, on_status_readable)
+    loop.when_readable(child.pidfd, on_exit)
 
 
-def _reap(loop: Loop, foreign: ExcludedProcesses, child: Child) -> int:
+def _reap(loop: Loop, excluded: ExcludedProcesses, child: Child) -> int:
+    """Wait for an exited auxiliary program, stop excluding its session, and return its exit code."""
     loop.forget(child.pidfd)
     os.close(child.pidfd)
     code = os.waitstatus_to_exitcode(os.waitpid(child.pid, 0)[1])
-    foreign.sessions.discard(child.pid)
+    excluded.sessions.discard(child.pid)
     return code

@@ -54,16 +54,16 @@ class Exit(NamedTuple):
 def classify(ended: Exit) -> str:
     """Return ``CRASH``, ``HELPER``, or ``UNCERTAIN`` if the process could have been either."""
     long_lived = ended.lived_s >= SHORT_LIVED_S
-    failure = UNCERTAIN if ended.code is None else CRASH
+    failure_kind = UNCERTAIN if ended.code is None else CRASH
     if long_lived and (ended.listened or ended.code in _FATAL):
         return CRASH
     if ended.code == 0 or ended.utility:
         return HELPER
     if ended.listened or ended.known or (ended.only_program and long_lived):
-        return failure
+        return failure_kind
     if ended.only_program and ended.lived_s >= _STARTED_S:
         if ended.code in _FATAL:
             return CRASH
         return UNCERTAIN if ended.repeated else HELPER  # a crash loop looks like a retried init step
-    least_s = _COMPANION_S if ended.node_listens else SHORT_LIVED_S
-    return UNCERTAIN if ended.early and not ended.alone and ended.lived_s >= least_s else HELPER
+    min_lifetime_s = _COMPANION_S if ended.node_listens else SHORT_LIVED_S
+    return UNCERTAIN if ended.early and not ended.alone and ended.lived_s >= min_lifetime_s else HELPER

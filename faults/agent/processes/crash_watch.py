@@ -67,24 +67,29 @@ class _Tree:
     last_failure: str | None = None
 
     def descends(self, process: _Process, ancestor: _Process) -> bool:
+        """Return whether ``process`` is a descendant of ``ancestor``, among the tracked processes."""
         parent = process.parent
-        for _ in self.processes:
+        for _ in self.processes:  # bounded, in case reused pids form a cycle
             if parent == ancestor.pid or parent not in self.processes:
                 break
             parent = self.processes[parent].parent
         return parent == ancestor.pid
 
     def describe(self, ended: _Process, code: int | None) -> Exit:
-        others = [p for p in self.processes.values() if p.is_program]
+        """Collect the facts about an exited process that ``classify`` needs."""
+        running_programs = [other for other in self.processes.values() if other.is_program]
         return Exit(
             code,
             now() - ended.born - ended.paused_s,
             listened=ended.listens,
             # A forked worker has its parent's command line.
-            known=ended.command in self.commands and all(p.command != ended.command for p in others),
+            known=ended.command in self.commands
+            and all(other.command != ended.command for other in running_programs),
             node_listens=self.listens,
-            early=all(ended.born - p.born < _TOGETHER_S for p in others),
-            alone=all(self.descends(p, ended) or self.descends(ended, p) for p in others),
+            early=all(ended.born - other.born < _TOGETHER_S for other in running_programs),
+            alone=all(
+                self.descends(other, ended) or self.descends(ended, other) for other in running_programs
+            ),
             utility=not ended.is_program,
             repeated=ended.command == self.last_failure,
         )
@@ -101,50 +106,61 @@ class CrashWatch:
         foreign: ExcludedProcesses,
         next_fault: Callable[[], float | None],
     ) -> None:
-        self._loop, self._emit, self._nodes, self._foreign = loop, emit, nodes, foreign
+        self._loop, self._emit, self._nodes, self._excluded = loop, emit, nodes, foreign
         self._next_fault = next_fault
         self._trees: dict[str, _Tree] = {}
         self._new_processes = NewProcesses()
-        self._scanned = now()
+        self._scanned_at = now()
         loop.after(_SCAN_S, self._tick)
 
     def coverage(self) -> dict[str, Any]:
         """Return the watched nodes, and for how many seconds wrappers have run without their program."""
-        ages = {
-            name: self._scanned - tree.program_seen
+        absent_s = {
+            name: self._scanned_at - tree.program_seen
             for name, tree in self._trees.items()
             if tree.commands or tree.needs_program
         }
-        missing = {name: round(age, 3) for name, age in ages.items() if age > _START_UP_S}
+        missing = {name: round(seconds, 3) for name, seconds in absent_s.items() if seconds > _START_UP_S}
         return {"nodes": list(self._nodes), "missing": missing}
 
     def _tick(self) -> None:
-        coming = self._next_fault()
-        if coming is not None and 0 < coming - now() < _BEFORE_FAULT_S and now() - self._scanned < 1:
-            self._loop.at(coming + _BEFORE_FAULT_S, self._tick)
+        """Scan, unless a fault is imminent, and schedule the next scan within the CPU budget."""
+        next_fault_at = self._next_fault()
+        if (
+            next_fault_at is not None
+            and 0 < next_fault_at - now() < _BEFORE_FAULT_S
+            and now() - self._scanned_at < 1
+        ):
+            self._loop.at(next_fault_at + _BEFORE_FAULT_S, self._tick)
             return
-        before = time.thread_time()
+        cpu_time_before = time.thread_time()
         self._scan()
-        elapsed_s = time.thread_time() - before
-        self._loop.after_about(min(max(_SCAN_S, elapsed_s / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
+        cpu_s = time.thread_time() - cpu_time_before
+        self._loop.after_about(min(max(_SCAN_S, cpu_s / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
 
     def _scan(self) -> None:
+        """Watch new processes, update pause times, and inspect those that are due, within a CPU budget."""
         for node, pid in self._candidates():
             if pid != node.pid or node.name in self._trees:
                 self._watch(node, pid)
-        at = now()
+        scanned_at = now()
         for tree in self._trees.values():
             node = tree.node
             if node.pid is not None:
                 self._watch(node, node.pid)
             if node.want.status == PAUSED:
                 for process in tree.processes.values():
-                    process.paused_s += at - self._scanned
+                    process.paused_s += scanned_at - self._scanned_at
             stopped = node.unwanted or node.expected or node.pid is None or node.want.status == PAUSED
-            if stopped or any(p.is_program for p in tree.processes.values()):
-                tree.program_seen = at
-        self._scanned = at
-        due = [(p, t) for t in self._trees.values() for p in t.processes.values() if p.inspect_at <= at]
+            if stopped or any(watched.is_program for watched in tree.processes.values()):
+                tree.program_seen = scanned_at
+        self._scanned_at = scanned_at
+        due = [
+            (watched, node_tree)
+            for node_tree in self._trees.values()
+            for watched in node_tree.processes.values()
+            if watched.inspect_at <= scanned_at
+        ]
         deadline = time.thread_time() + _BUDGET_S
         for process, tree in sorted(due, key=lambda pair: pair[0].inspect_at):
             self._inspect(tree, process)
@@ -153,20 +169,25 @@ class CrashWatch:
 
     def _candidates(self) -> Iterator[tuple[Node, int]]:
         """Yield the known processes of attached nodes, and the new processes of local nodes."""
-        local = {}
+        node_by_inode = {}
         for node in self._nodes.values():
             location = node.place
             if isinstance(location, NodeLocation):
-                yield from ((node, p) for p in node.known if not location.is_sidecar(p, node.spec.container))
+                yield from (
+                    (node, known_pid)
+                    for known_pid in node.known
+                    if not location.is_sidecar(known_pid, node.spec.container)
+                )
             else:
-                local[location.inode] = node
-        for pid in self._new_processes.since_last_call() if local else ():
+                node_by_inode[location.inode] = node
+        for pid in self._new_processes.since_last_call() if node_by_inode else ():
             with contextlib.suppress(OSError, KeyError):
-                yield local[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
+                yield node_by_inode[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
 
     def _watch(self, node: Node, pid: int) -> None:
+        """Start watching a node's process through a pidfd, unless it is watched or the node is stopping."""
         tree = self._trees.get(node.name)
-        if node.unwanted or (tree and pid in tree.processes) or not (member := read(pid, self._foreign)):
+        if node.unwanted or (tree and pid in tree.processes) or not (member := read(pid, self._excluded)):
             return
         try:
             pidfd = syscalls.pidfd_open(pid)
@@ -178,7 +199,7 @@ class CrashWatch:
             pid, pidfd, member.parent, start_time(member), pid == node.pid
         )
         process.executable, process.command = process_info.executable(pid), command_line(pid)
-        self._loop.when_readable(pidfd, partial(self._ended, tree, process))
+        self._loop.when_readable(pidfd, partial(self._on_exit, tree, process))
 
     def _inspect(self, tree: _Tree, process: _Process) -> None:
         """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
@@ -192,8 +213,9 @@ class CrashWatch:
             if not process.main:
                 tree.commands.add(process.command)
 
-    def _ended(self, tree: _Tree, process: _Process) -> None:
-        if read(process.pid, self._foreign):
+    def _on_exit(self, tree: _Tree, process: _Process) -> None:
+        """Classify a watched process's exit, and emit ``crashed`` unless it was a helper or expected."""
+        if read(process.pid, self._excluded):
             return  # a stale event for a reused descriptor
         code = process_info.exit_code(process.pid, process.pidfd)
         self._loop.forget(process.pidfd)
@@ -203,9 +225,9 @@ class CrashWatch:
         by_fault = node.unwanted or node.expected or process.seen <= node.released_at
         if by_fault or process.main or process.pid == node.pid:
             return
-        ended = tree.describe(process, code)
-        kind = classify(ended)
-        tree.needs_program |= ended.needs_successor
+        exit_facts = tree.describe(process, code)
+        kind = classify(exit_facts)
+        tree.needs_program |= exit_facts.needs_successor
         if code != 0 and process.is_program:
             tree.last_failure = process.command
         if kind == CRASH and process.is_program:

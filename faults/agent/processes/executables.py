@@ -27,9 +27,9 @@ def is_program(path: str) -> bool:
 
 def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
     """Return the path of the first argument that is a program, including Python's ``-m MODULE``."""
-    for previous, word in zip(["", *arguments], arguments):
-        module = word.replace(".", "/")
-        for name in (f"{module}.py", f"{module}/__main__.py") if previous == "-m" else (word,):
+    for previous, argument in zip(["", *arguments], arguments):
+        module = argument.replace(".", "/")
+        for name in (f"{module}.py", f"{module}/__main__.py") if previous == "-m" else (argument,):
             path = root + name if name.startswith("/") else os.path.join(folder, name)
             if not name.startswith("-") and is_program(path):
                 return path
@@ -44,30 +44,30 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
     for pid in pids:
         proc = f"/proc/{pid}"
         try:
-            name, folder = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
-            words = Path(f"{proc}/cmdline").read_bytes().decode(errors="surrogateescape").split("\0")
-            child = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1]) in pids
+            name, cwd = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
+            argv = Path(f"{proc}/cmdline").read_bytes().decode(errors="surrogateescape").split("\0")
+            is_child = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1]) in pids
         except (OSError, IndexError):
             continue
-        yield name, f"{proc}/exe", child  # the running file, even if it was replaced on disk
+        yield name, f"{proc}/exe", is_child  # the running file, even if it was replaced on disk
         root = f"{proc}/root"
-        if script := script_of(words[1:], root + folder, root=root):
-            yield os.path.normpath(script.removeprefix(root)), script, child
+        if script := script_of(argv[1:], root + cwd, root=root):
+            yield os.path.normpath(script.removeprefix(root)), script, is_child
 
 
 def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[Any], None]) -> None:
     """Hash the programs of nodes (name → processes) in small steps, so that the loop keeps its timing."""
     rows: list[dict[str, Any]] = []
 
-    def work() -> Iterator[bool]:
-        known: dict[tuple[int, int], str] = {}
+    def hash_programs() -> Iterator[bool]:
+        digests: dict[tuple[int, int], str] = {}
         for node, node_pids in pids.items():
-            for name, path, child in of_processes(node_pids):
+            for name, path, is_child in of_processes(node_pids):
                 with contextlib.suppress(OSError):  # the process has exited
-                    sha256 = yield from _sha256(path, known)
-                    rows.append({"node": node, "program": name, "sha256": sha256, "child": child})
+                    sha256 = yield from _sha256(path, digests)
+                    rows.append({"node": node, "program": name, "sha256": sha256, "child": is_child})
 
-    steps = work()
+    steps = hash_programs()
 
     def step() -> None:
         if next(steps, False):
@@ -78,14 +78,15 @@ def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[An
     step()
 
 
-def _sha256(path: str, known: dict[tuple[int, int], str]) -> Generator[bool, None, str]:
+def _sha256(path: str, digests: dict[tuple[int, int], str]) -> Generator[bool, None, str]:
+    """Hash a file, yielding after each chunk. ``digests`` caches the results by device and inode."""
     with open(path, "rb") as file:
         stat = os.fstat(file.fileno())
         key = stat.st_dev, stat.st_ino
-        if key not in known:
+        if key not in digests:
             digest = hashlib.sha256()
             while chunk := file.read(_CHUNK_BYTES):
                 digest.update(chunk)
                 yield True
-            known[key] = digest.hexdigest()
-    return known[key]
+            digests[key] = digest.hexdigest()
+    return digests[key]

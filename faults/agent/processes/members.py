@@ -47,6 +47,7 @@ class ExcludedProcesses:
                     fields = file.read(1024).rpartition(b")")[2].split()
             except OSError:
                 break
+            # After the command name, field 1 is the parent and field 19 the start time.
             self.client[pid] = int(fields[19])
             pid = int(fields[1])
         return self.client
@@ -54,8 +55,8 @@ class ExcludedProcesses:
 
 def start_time(member: Member) -> float:
     """Return when a process started, on the monotonic clock, to a hundredth of a second."""
-    slept = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
-    return member.started / os.sysconf("SC_CLK_TCK") - slept
+    suspended_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
+    return member.started / os.sysconf("SC_CLK_TCK") - suspended_s
 
 
 def is_alive(pid: int) -> bool:
@@ -97,12 +98,13 @@ def read(pid: int, foreign: ExcludedProcesses) -> Member | None:
             stat = file.read(1024)
     except OSError:
         return None
-    end = stat.rindex(b")")
-    fields = stat[end + 2 :].split(None, 29)
+    comm_end = stat.rindex(b")")
+    # Fields after the command name: state (0), parent (1), flags (6), start time (19), pending signals (28).
+    fields = stat[comm_end + 2 :].split(None, 29)
     state, flags = fields[0].decode(), int(fields[6])
     if state in "ZX" or flags & _KERNEL_THREAD or foreign.client.get(pid) == int(fields[19]):
         return None
-    comm = stat[stat.index(b"(") + 1 : end].decode(errors="replace")
+    comm = stat[stat.index(b"(") + 1 : comm_end].decode(errors="replace")
     exiting = bool(flags & (_EXITING | _SIGNALED) or int(fields[28]) & _SIGKILL_PENDING)
     return Member(pid, state, comm, int(fields[19]), int(fields[1]), exiting)
 

@@ -25,17 +25,17 @@ class NewProcesses:
         self._last_pids = self._last_pids[1], last_pid
         if is_unchanged and now - self._listed_at < _RELIST_S:
             return []
-        before, self._listed, self._listed_at = self._listed, set(os.listdir("/proc")), now
-        return [int(name) for name in self._listed - before if name.isdecimal()]
+        previous, self._listed, self._listed_at = self._listed, set(os.listdir("/proc")), now
+        return [int(name) for name in self._listed - previous if name.isdecimal()]
 
 
 def _last_pid() -> bytes:
     """Return the PID that was allocated last, or nothing if the kernel does not say."""
     try:
-        file = os.open("/proc/loadavg", os.O_RDONLY | os.O_CLOEXEC)
+        fd = os.open("/proc/loadavg", os.O_RDONLY | os.O_CLOEXEC)
         try:
-            return os.read(file, 128).rpartition(b" ")[2].strip().lstrip(b"0")
+            return os.read(fd, 128).rpartition(b" ")[2].strip().lstrip(b"0")
         finally:
-            os.close(file)
+            os.close(fd)
     except OSError:
         return b""

@@ -20,25 +20,25 @@ class PausedProcesses:
 
     def __init__(self, undo: UndoLog) -> None:
         self._undo = undo
-        self._noted: dict[str, dict[int, dict[str, Any]]] = {}
+        self._records: dict[str, dict[int, dict[str, Any]]] = {}
 
     def record_undo(self, node: str, pids: Iterable[int]) -> None:
         """Record processes before stopping them. If this raises OSError, do not stop any of them."""
-        noted = self._noted.setdefault(node, {})
+        records = self._records.setdefault(node, {})
         for pid in pids:
             fields = {"node": node, "pid": pid, "started": start_ticks(pid)}
-            known = noted.get(pid)
-            if known is None or known["started"] != fields["started"]:
-                noted[pid] = {**fields, "n": self._undo.record_undo(KIND, **fields)}
+            existing = records.get(pid)
+            if existing is None or existing["started"] != fields["started"]:
+                records[pid] = {**fields, "n": self._undo.record_undo(KIND, **fields)}
 
     def paused_by_agent(self, node: str, process: Member) -> bool:
         """Return whether the agent, rather than another program, stopped the process."""
-        record = self._noted.get(node, {}).get(process.pid)
+        record = self._records.get(node, {}).get(process.pid)
         return record is not None and record["started"] == process.started
 
     def resume(self, node: str) -> None:
         """Resume a node's recorded processes, including former members, and close their records."""
-        for record in self._noted.pop(node, {}).values():
+        for record in self._records.pop(node, {}).values():
             if record["n"]:
                 undo(record)
                 self._undo.done(record["n"])

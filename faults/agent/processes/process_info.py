@@ -29,7 +29,7 @@ def exit_code(pid: int, pidfd: int) -> int | None:
     with contextlib.suppress(OSError, IndexError, ValueError), open(f"/proc/{pid}/stat", "rb") as file:
         fields = file.read().rpartition(b")")[2].split()
         if fields[0] in (b"Z", b"X"):
-            return os.waitstatus_to_exitcode(int(fields[49]))
+            return os.waitstatus_to_exitcode(int(fields[49]))  # a zombie's wait status
     with contextlib.suppress(OSError, ValueError):
         reply = fcntl.ioctl(pidfd, _PIDFD_GET_INFO, _PIDFD_INFO.pack(_PIDFD_INFO_EXIT, 0))
         mask, status = _PIDFD_INFO.unpack(reply)
@@ -40,22 +40,25 @@ def exit_code(pid: int, pidfd: int) -> int | None:
 
 def listens(pid: int, parent: int) -> bool:
     """Check whether a process has a TCP or UDP server socket that it did not inherit from its parent."""
-    socket_inodes = _sockets(pid)
+    socket_inodes = _socket_inodes(pid)
     if socket_inodes and parent != os.getpid():
-        socket_inodes -= _sockets(parent)
+        socket_inodes -= _socket_inodes(parent)
     for table in ("udp", "udp6", "tcp", "tcp6") if socket_inodes else ():
         with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
             file.readline()
+            # Field 1 is the local address and port, 3 the state, and 9 the inode.
             for fields in map(str.split, file):
                 if table.startswith("tcp") and fields[3] != _TCP_LISTEN:
                     break  # listening sockets come first
-                bound = fields[3] == _UDP_UNCONNECTED and int(fields[1][-4:], 16) < _FIRST_EPHEMERAL_PORT
-                if fields[9] in socket_inodes and (bound or fields[3] == _TCP_LISTEN):
+                is_udp_server = (
+                    fields[3] == _UDP_UNCONNECTED and int(fields[1][-4:], 16) < _FIRST_EPHEMERAL_PORT
+                )
+                if fields[9] in socket_inodes and (is_udp_server or fields[3] == _TCP_LISTEN):
                     return True
     return False
 
 
-def _sockets(pid: int) -> set[str]:
+def _socket_inodes(pid: int) -> set[str]:
     inodes = set()
     with contextlib.suppress(OSError):
         for fd in os.listdir(f"/proc/{pid}/fd"):

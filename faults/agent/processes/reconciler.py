@@ -39,7 +39,7 @@ from faults.agent.processes.start_queue import ForkServer, ProcessHolder, Starte
 from faults.agent.storage.operations import DiskOperations
 from faults.agent.undo import UndoLog
 
-_FIRST_LOOK_S, _LAST_LOOK_S = 0.001, 0.05
+_MIN_POLL_S, _MAX_POLL_S = 0.001, 0.05
 _ESCALATE_S = 10.0
 """The grace period between a fault's signal and SIGKILL."""
 _BACK_OFF_S = (0.1, 0.5, 1.0, 2.0, 5.0)
@@ -64,12 +64,12 @@ class Nodes:
     ) -> None:
         self._loop = loop
         self._emit = emit
-        self._stops = PausedProcesses(undo)
-        self._foreign = foreign
-        self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._stops)
+        self._paused_processes = PausedProcesses(undo)
+        self._excluded = foreign
+        self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._paused_processes)
         self.interceptor = self._starter.interceptor
         self._check_timer: Timer | None = None
-        self._pause = _FIRST_LOOK_S
+        self._poll_s = _MIN_POLL_S
         self.all: dict[str, Node] = {}
         self.audit = StartAudit(loop, emit, self.all)
         self.peers: dict[str, NodeLocation] = {}
@@ -93,18 +93,24 @@ class Nodes:
     def members(self, nodes: Iterable[Node]) -> dict[str, list[Member]]:
         """Return the live processes of each node, sharing the scan of /proc between nodes."""
         chosen = list(nodes)
-        apart = {n.name: location for n in chosen if (location := _shared_location(n))}
-        inodes = [n.place.inode for n in chosen if n.name not in apart]
-        members_by_node = members(inodes, self._foreign) if inodes else {}
-        known = cache(partial(all_processes, self._foreign))
-        listed = {name: location.members(self._foreign, known) for name, location in apart.items()}
+        shared_locations = {node.name: location for node in chosen if (location := _shared_location(node))}
+        inodes = [node.place.inode for node in chosen if node.name not in shared_locations]
+        members_by_inode = members(inodes, self._excluded) if inodes else {}
+        process_table = cache(partial(all_processes, self._excluded))
+        listed_members = {
+            name: location.members(self._excluded, process_table)
+            for name, location in shared_locations.items()
+        }
         return {
-            n.name: listed[n.name] if n.name in listed else members_by_node[n.place.inode] for n in chosen
+            node.name: listed_members[node.name]
+            if node.name in listed_members
+            else members_by_inode[node.place.inode]
+            for node in chosen
         }
 
     def listed_pids(self, node: Node) -> list[int] | None:
         """Return a node's PIDs, or None if its network namespace suffices to identify them."""
-        return [m.pid for m in self.members([node])[node.name]] if _shared_location(node) else None
+        return [member.pid for member in self.members([node])[node.name]] if _shared_location(node) else None
 
     def is_new(self, node: Node, member: Member) -> bool:
         """Return whether a process of an attached node has appeared since the last scan."""
@@ -113,7 +119,10 @@ class Nodes:
     # --- starting
 
     def start(self, name: str, why: str, done: Started | None = None) -> None:
-        """Start a node under its active conditions. During ``down``, defer the start until it ends."""
+        """Start a node under its active conditions. During ``down``, defer the start until it ends.
+
+        ``why`` is the reason that events report, such as ``first`` or ``heal``.
+        """
         node = self.all[name]
         node.begun = True
         callback = done or _ignore_start
@@ -133,13 +142,14 @@ class Nodes:
                 name, lambda: self.start(name, why, done) if node.begun else callback(name, None, None)
             )
         elif node.spec.back:
-            seen, crashed = (
-                partial(on_result, why, callback, node) for on_result in (self._ready, self._exited_unseen)
+            on_appeared, on_crashed = (
+                partial(on_result, why, callback, node)
+                for on_result in (self._on_start_result, self._exited_unseen)
             )
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
             delegate = start_delegate(self._emit, node)  # its hooks may rightly take minutes
             overdue = None if delegate else partial(self._start_overdue, node)
-            run_restart_command(self._loop, node, seen, crashed, delegate=delegate, overdue=overdue)
+            run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
@@ -153,48 +163,52 @@ class Nodes:
                 callback(name, None, f"a file of {name} could not be written: {problem}")
                 return
             node.starting = True
-            self._starter.start(node, partial(self._ready, why, callback))
+            self._starter.start(node, partial(self._on_start_result, why, callback))
 
-    def _ready(self, why: str, done: Started, node: Node, pid: int | None, error: str | None) -> None:
+    def _on_start_result(
+        self, reason: str, done: Started, node: Node, pid: int | None, error: str | None
+    ) -> None:
+        """Report a start that succeeded or failed, and apply the active conditions to a new process."""
         node.starting = False
         if pid is not None:
-            version = {} if node.version is None else {"version": node.version}
-            logged = {} if node.logged is None else {"logged": node.logged}
-            self._emit("started", node=node.name, pid=pid, why=why, **logged, **version)
+            version_field = {} if node.version is None else {"version": node.version}
+            log_size_field = {} if node.logged is None else {"logged": node.logged}
+            self._emit("started", node=node.name, pid=pid, why=reason, **log_size_field, **version_field)
             node.ended_at = None
             self.started(node.name)
             if node.revival:
                 node.revival.done()
-        elif error is not None and (why != "first" or node.spec.replaceable):
-            command = {"command": "start"} if isinstance(error, CommandFailure) else {}
-            self._emit("problem", text=error, node=node.name, **command)
+        elif error is not None and (reason != "first" or node.spec.replaceable):
+            command_field = {"command": "start"} if isinstance(error, CommandFailure) else {}
+            self._emit("problem", text=error, node=node.name, **command_field)
             if node.spec.back:
-                self._emit("awaited", node=node.name, why=why, failed=True)
+                self._emit("awaited", node=node.name, why=reason, failed=True)
         done(node.name, pid, error)
 
     def _start_overdue(self, node: Node) -> None:
         text = f"{node.name} is still waiting for the commands that stop and start it"
         self._emit("problem", text=text, node=node.name, command="start", pending=True)
 
-    def _exited_unseen(self, why: str, done: Started, node: Node, code: int) -> None:
+    def _exited_unseen(self, reason: str, done: Started, node: Node, code: int) -> None:
         """Report the start and the crash of a node that exited before any of its processes was seen."""
-        version = {} if node.version is None else {"version": node.version}
-        self._emit("started", node=node.name, pid=None, why=why, **version)
+        version_field = {} if node.version is None else {"version": node.version}
+        self._emit("started", node=node.name, pid=None, why=reason, **version_field)
         node.ended_at = now()
-        logged = {"logged": size(node.spec.log)} if node.spec.log else {}
-        self._emit("exited", node=node.name, pid=None, code=code, expected=False, **logged)
+        log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
+        self._emit("exited", node=node.name, pid=None, code=code, expected=False, **log_size_field)
         if node.revival:
             node.revival.done()
         done(node.name, None, None)
 
     def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
+        """Record a newly forked main process, and watch for its exit unless a spawner reports that."""
         node.pid, node.pidfd, node.silent = pid, pidfd, False
         node.expected = node.unwanted
         node.started_at = now()
         if isinstance(node.place, NodeLocation):
             node.place.record_start(pid)
         if node.spec.spawner is None:
-            self._loop.when_readable(pidfd, partial(self._ended, node, pid))
+            self._loop.when_readable(pidfd, partial(self._reap_main, node, pid))
 
     def watch_main(self, name: str, pid: int) -> None:
         """Watch the externally started main process of an attached node through a pidfd."""
@@ -213,7 +227,7 @@ class Nodes:
     def leave(self, node: Node) -> None:
         """Resume and stop watching the processes of an attached node that was replaced or has moved."""
         node.released_at = now()
-        self._stops.resume(node.name)
+        self._paused_processes.resume(node.name)
         if node.pidfd is not None:
             self._loop.forget(node.pidfd)
             os.close(node.pidfd)
@@ -221,7 +235,8 @@ class Nodes:
 
     # --- exit of the main process
 
-    def _ended(self, node: Node, pid: int) -> None:
+    def _reap_main(self, node: Node, pid: int) -> None:
+        """Collect the exit status of a main process that the agent forked, retrying until it is available."""
         if node.pid != pid or node.pidfd is None:
             return
         reaped, status = os.waitpid(pid, os.WNOHANG)
@@ -229,7 +244,7 @@ class Nodes:
             self.exited(node.name, pid, os.waitstatus_to_exitcode(status))
         else:  # the clock tracer must collect the exit status first
             self._loop.forget(node.pidfd)
-            self._loop.after(_FIRST_LOOK_S, partial(self._ended, node, pid))
+            self._loop.after(_MIN_POLL_S, partial(self._reap_main, node, pid))
 
     def exited(self, name: str, pid: int, code: int | None) -> None:
         """Handle the exit of a node's main process and apply its restart policy.
@@ -249,14 +264,14 @@ class Nodes:
         node.exit_count += 1
         self.audit.explain(pid)
         if not node.silent:
-            logged = {"logged": size(node.spec.log)} if node.spec.log else {}
-            self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **logged)
+            log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
+            self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **log_size_field)
         if node.begun and not node.unwanted and node.spec.restarts == "always":
-            lived = now() - node.started_at
-            node.back_off = 0 if lived > _SETTLED_S else node.back_off
-            wait = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
+            lived_s = now() - node.started_at
+            node.back_off = 0 if lived_s > _SETTLED_S else node.back_off
+            delay_s = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
             node.back_off += 1
-            node.timer = self._loop.after(wait, partial(self._auto_restart, node))
+            node.timer = self._loop.after(delay_s, partial(self._auto_restart, node))
 
     def _auto_restart(self, node: Node) -> None:
         node.timer = None
@@ -284,7 +299,7 @@ class Nodes:
         A node whose version changes is restarted. Any start in the meantime (after a kill fault, or by a
         supervisor) uses the version that is desired at that time.
         """
-        changed = 0
+        changed_count = 0
         for node in self.all.values():
             new, old = wanted.get(node.name, _RUNNING), node.want
             if node.name in self.suspended and new.status != DOWN:
@@ -292,92 +307,96 @@ class Nodes:
             if new == old:
                 continue
             node.want = new
-            self.storage.request(node, [one for one in new.disk if one not in old.disk])
+            self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
             if old.status == DOWN and node.task is None:
                 self.storage.perform(node)
             if new.status == old.status == DOWN and new.wipe and not old.wipe and node.task is None:
-                self._begin(node, self._going_down(node, since))  # a pending task would do the wipe
+                self._begin_task(node, self._down_task(node, since))  # a pending task would do the wipe
                 continue
             if (new.status, new.version) == (old.status, old.version):
                 continue
-            changed += 1
+            changed_count += 1
             if new.status != old.status:
                 self._change_status(node, old.status, since)
             if node.spec.replaceable and (new.version or node.spec.version) == node.version:
                 continue  # the node was upgraded before it moved to this host
             if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
-                on_stopped = partial(self._gone_for, "upgrade", node, False)
-                self._begin(node, TerminateTask(since, on_stopped, signal.SIGTERM, now() + _ESCALATE_S))
-        return changed
+                on_stopped = partial(self._restart_after_stop, "upgrade", node, False)
+                self._begin_task(node, TerminateTask(since, on_stopped, signal.SIGTERM, now() + _ESCALATE_S))
+        return changed_count
 
     def suspend(self, node: Node) -> None:
         """Pause a node outside the schedule. SIGSTOP reaches all its processes before this returns."""
         self.suspended.add(node.name)
         node.want = node.want._replace(status=PAUSED)
-        task = self._pausing(node, now())
-        self._begin(node, task)
+        task = self._pause_task(node, now())
+        self._begin_task(node, task)
         task.step(self.members([node])[node.name], now())
 
-    def _change_status(self, node: Node, old: str, since: float) -> None:
-        new = node.want.status
+    def _change_status(self, node: Node, old_status: str, since: float) -> None:
+        """Start the task that takes a node from its previous status to the desired one."""
+        new_status = node.want.status
         node.down_reported = False
         if isinstance(node.task, TerminateTask):
             self._escalate_to_kill(node, node.task)
-        elif new == DOWN:
-            self._begin(node, self._going_down(node, since))
-        elif old == DOWN:
+        elif new_status == DOWN:
+            self._begin_task(node, self._down_task(node, since))
+        elif old_status == DOWN:
             self._bring_up(node, "heal")
-        elif new == PAUSED:
-            self._begin(node, self._pausing(node, since))
+        elif new_status == PAUSED:
+            self._begin_task(node, self._pause_task(node, since))
         else:
-            by_us = partial(self._stops.paused_by_agent, node.name)
-            self._begin(node, ResumeTask(since, partial(self._resumed, node), by_us))
+            paused_by_agent = partial(self._paused_processes.paused_by_agent, node.name)
+            self._begin_task(node, ResumeTask(since, partial(self._on_resumed, node), paused_by_agent))
 
     def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
         """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
         if node.want.status != DOWN or signal_number(node.want.signal) == signal.SIGKILL:
             task.number = signal.SIGKILL
 
-    def _going_down(self, node: Node, since: float) -> TerminateTask:
-        number = signal_number(node.want.signal)
-        return TerminateTask(
-            since, partial(self._gone_down, node, node.want.wipe), number, now() + _ESCALATE_S
-        )
+    def _down_task(self, node: Node, since: float) -> TerminateTask:
+        """Create the task that terminates a node for a ``down`` condition."""
+        signum = signal_number(node.want.signal)
+        return TerminateTask(since, partial(self._on_down, node, node.want.wipe), signum, now() + _ESCALATE_S)
 
-    def _gone_down(self, node: Node, wiped: bool, task: Task) -> None:
+    def _on_down(self, node: Node, wipe_requested: bool, task: Task) -> None:
+        """Run a terminated node's disk operations and report it as down, then restart it or keep it down."""
         self.storage.perform(node)
-        if wiped or node.want.wipe:
+        if wipe_requested or node.want.wipe:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
         node.down_reported = True
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
         if node.want.status != DOWN:
             self._bring_up(node, "heal")
         else:
-            complain = partial(self._emit, "problem", node=node.name, command="stop")
-            run_stop_command(self._loop, node, lambda text: complain(text=text))
+            emit_problem = partial(self._emit, "problem", node=node.name, command="stop")
+            run_stop_command(self._loop, node, lambda text: emit_problem(text=text))
 
-    def _bring_up(self, node: Node, why: str) -> None:
+    def _bring_up(self, node: Node, reason: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
         needs_supervisor = node.place.found and not node.startable
         if not node.begun or not (node.startable or node.spec.supervised or needs_supervisor):
             return
-        if request_replacement(self._emit, node, partial(self._bring_up, node, why)):
+        if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
         supervised = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
-        seen = partial(
-            self._ready, "supervisor" if supervised and why != "first" else why, _ignore_start, node
+        on_appeared = partial(
+            self._on_start_result,
+            "supervisor" if supervised and reason != "first" else reason,
+            _ignore_start,
+            node,
         )
         if node.place.found and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
-            seen(node.pid, None)  # the supervisor has already restarted it
+            on_appeared(node.pid, None)  # the supervisor has already restarted it
         elif node.spec.supervised:
-            node.awaited = seen
-            self._emit("awaited", node=node.name, why=why)
+            node.awaited = on_appeared
+            self._emit("awaited", node=node.name, why=reason)
         elif needs_supervisor:
-            node.awaited = seen
+            node.awaited = on_appeared
         elif supervised:
-            await_supervisor(self._loop, node, seen, partial(self.start, node.name, why))
+            await_supervisor(self._loop, node, on_appeared, partial(self.start, node.name, reason))
         else:
-            self.start(node.name, why)
+            self.start(node.name, reason)
 
     def reapply_status(self, node: Node, since: float, done: Callable[[float], None]) -> None:
         """Kill or pause, as the active status requires, the processes that appeared at ``since``.
@@ -385,41 +404,44 @@ class Nodes:
         ``done`` receives the seconds from ``since`` to completion.
         """
         if node.want.status == DOWN:
-            task: Task = self._going_down(node, since)
+            task: Task = self._down_task(node, since)
         else:
-            task = self._pausing(node, since)
-        finish = task.done
+            task = self._pause_task(node, since)
+        original_done = task.done
 
-        def finished(task: Task) -> None:
-            finish(task)
+        def on_finished(task: Task) -> None:
+            original_done(task)
             done(task.leaked_s)
 
-        task.done = finished
-        self._begin(node, task)
+        task.done = on_finished
+        self._begin_task(node, task)
 
     def when_quiet(self, then: Callable[[], None], patience_s: float = 5.0) -> None:
         """Call ``then`` when attached nodes have no pending operations, or after ``patience_s``.
 
         Attached nodes outlive the agent, so it must leave them in their desired state.
         """
-        located = [n for n in self.all.values() if n.place.found]
-        busy = any(n.task or n.starting or (n.awaited and n.startable) for n in located)
+        attached = [node for node in self.all.values() if node.place.found]
+        busy = any(node.task or node.starting or (node.awaited and node.startable) for node in attached)
         if busy and patience_s > 0:
-            self._loop.after(_LAST_LOOK_S, partial(self.when_quiet, then, patience_s - _LAST_LOOK_S))
+            self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
         else:
             then()
 
-    def _pausing(self, node: Node, since: float) -> PauseTask:
-        return PauseTask(since, partial(self._paused, node), partial(self._stops.record_undo, node.name))
+    def _pause_task(self, node: Node, since: float) -> PauseTask:
+        """Create the task that pauses a node, writing an undo record for each process first."""
+        return PauseTask(
+            since, partial(self._on_paused, node), partial(self._paused_processes.record_undo, node.name)
+        )
 
-    def _paused(self, node: Node, task: Task) -> None:
+    def _on_paused(self, node: Node, task: Task) -> None:
         if isinstance(task, PauseTask) and task.refused:
             text = f"{node.name} was not paused: the undo record cannot be written ({task.refused})"
             self._emit("problem", text=text, node=node.name)
         else:
             self._emit("paused", node=node.name, pids=task.pids, leaked_s=task.leaked_s)
 
-    def _resumed(self, node: Node, task: Task) -> None:
+    def _on_resumed(self, node: Node, task: Task) -> None:
         self._emit("resumed", node=node.name, pids=task.pids, leaked_s=task.leaked_s)
 
     # --- events
@@ -429,46 +451,54 @@ class Nodes:
 
         Under ``down`` they are started when that ends. Nodes that were never started stay as they are.
         """
-        number = signal_number(name_of_signal)
+        signum = signal_number(name_of_signal)
         for name in names:
             node = self.all[name]
             if node.begun and not isinstance(node.task, TerminateTask):
-                on_stopped = partial(self._gone_for, "restart", node, wipes)
-                latest = None if node.forked else _ticks()
-                self._begin(node, TerminateTask(since, on_stopped, number, now() + _ESCALATE_S, latest))
+                on_stopped = partial(self._restart_after_stop, "restart", node, wipes)
+                # Processes that start from now on belong to a supervisor's restart, and are spared.
+                spare_after = None if node.forked else _boot_ticks()
+                self._begin_task(
+                    node, TerminateTask(since, on_stopped, signum, now() + _ESCALATE_S, spare_after)
+                )
             elif node.begun and wipes:
                 why = "not wiped, because an earlier step was still stopping the node"
                 self._emit("wiped", node=name, gone=None, why=why)
 
-    def _gone_for(self, why: str, node: Node, wipes: bool, task: Task) -> None:
+    def _restart_after_stop(self, reason: str, node: Node, wipes: bool, task: Task) -> None:
+        """Run a terminated node's disk operations and its wipe, if any, then start it again."""
         self.storage.perform(node)
         if wipes:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
             if node.place.found and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
-                retry = partial(self._gone_for, why, node, wipes)
-                self._begin(node, TerminateTask(task.since, retry, signal.SIGKILL, now()))
+                retry = partial(self._restart_after_stop, reason, node, wipes)
+                self._begin_task(node, TerminateTask(task.since, retry, signal.SIGKILL, now()))
                 return
-        self._bring_up(node, why)
+        self._bring_up(node, reason)
 
     def stop(
         self, names: Iterable[str], name_of_signal: str, within: float, done: Callable[[], None]
     ) -> None:
         """Stop nodes permanently, with SIGKILL after ``within`` seconds, then call ``done``."""
-        left = set(names)
-        if not left:
+        remaining = set(names)
+        if not remaining:
             done()
-        number = signal_number(name_of_signal)
-        for name in sorted(left):
+        signum = signal_number(name_of_signal)
+        for name in sorted(remaining):
             node = self.all[name]
             node.begun = False
-            on_stopped = partial(_gone_for_good, name, left, done)
-            self._begin(node, TerminateTask(now(), on_stopped, number, now() + within))
+            on_stopped = partial(_count_stopped, name, remaining, done)
+            self._begin_task(node, TerminateTask(now(), on_stopped, signum, now() + within))
 
     # --- polling until tasks complete
 
-    def _begin(self, node: Node, task: Task) -> None:
+    def _begin_task(self, node: Node, task: Task) -> None:
+        """Assign a task to a node, send an immediate SIGKILL or SIGSTOP to its main process, and poll.
+
+        A termination is refused if the undo record for restarting the node cannot be written.
+        """
         if isinstance(task, TerminateTask) and node.revival:
             try:
                 node.revival.record_undo()
@@ -488,58 +518,63 @@ class Nodes:
             node.expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:
                 self._signal_main(node, signal.SIGKILL, task)
-        elif isinstance(task, PauseTask) and (main := self._running(node)) and task.may_stop([main.pid]):
+        elif (
+            isinstance(task, PauseTask) and (main := self._unstopped_main(node)) and task.may_stop([main.pid])
+        ):
             self._signal_main(node, signal.SIGSTOP, task)
-        self._pause = _FIRST_LOOK_S
+        self._poll_s = _MIN_POLL_S
         if self._check_timer is None:
-            self._check_timer = self._loop.after(0, self._step)
+            self._check_timer = self._loop.after(0, self._step_tasks)
 
-    def _running(self, node: Node) -> Member | None:
+    def _unstopped_main(self, node: Node) -> Member | None:
         """Return the main process, unless it is already stopped."""
-        main = read(node.pid, self._foreign) if node.pid is not None else None
+        main = read(node.pid, self._excluded) if node.pid is not None else None
         return None if main is None or main.stopped else main
 
-    def _signal_main(self, node: Node, number: int, task: Task) -> None:
+    def _signal_main(self, node: Node, signum: int, task: Task) -> None:
         """Signal the main process at once; the passes over /proc find the others."""
         if node.pidfd is None or node.pid is None:
             return
         task.pids.append(node.pid)
         with contextlib.suppress(ProcessLookupError):
-            syscalls.pidfd_send_signal(node.pidfd, number)
+            syscalls.pidfd_send_signal(node.pidfd, signum)
 
-    def _step(self) -> None:
+    def _step_tasks(self) -> None:
+        """Advance every node's task with one scan of /proc. Poll again, with backoff, while any remains."""
         self._check_timer = None
-        busy = [n for n in self.all.values() if n.task]
+        busy = [candidate for candidate in self.all.values() if candidate.task]
         members_by_node = self.members(busy)
-        instant = now()
+        scanned_at = now()
         for node in busy:
             task = node.task
             if task is None:
                 continue
-            is_done = task.step(members_by_node[node.name], instant)
+            is_done = task.step(members_by_node[node.name], scanned_at)
             if isinstance(task, TerminateTask) and isinstance(node.place, NodeLocation):
                 self._report_containers(node.name, node.place, task)
             if not is_done:
                 continue
-            own = isinstance(task, TerminateTask) and task.latest is None
-            if own and (node.pid is not None or node.starting):
+            awaits_own_exit = isinstance(task, TerminateTask) and task.latest is None
+            if awaits_own_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
             node.task = None
-            node.settled_at = instant
+            node.settled_at = scanned_at
             if not isinstance(task, PauseTask):
-                self._stops.resume(node.name)
+                self._paused_processes.resume(node.name)
             self.audit.explain(*task.pids)
             task.done(task)
             if node.task is None and node.want.status == DOWN and not node.down_reported:
-                self._begin(node, self._going_down(node, task.since))
-        if self._check_timer is None and any(n.task for n in self.all.values()):
-            self._check_timer = self._loop.after(self._pause, self._step)
-            self._pause = min(self._pause * 1.5, _LAST_LOOK_S)
+                self._begin_task(node, self._down_task(node, task.since))
+        if self._check_timer is None and any(candidate.task for candidate in self.all.values()):
+            self._check_timer = self._loop.after(self._poll_s, self._step_tasks)
+            self._poll_s = min(self._poll_s * 1.5, _MAX_POLL_S)
 
     def _report_containers(self, name: str, location: NodeLocation, task: Task) -> None:
         """Report the containers of a pod that a fault is stopping, so that their exits are no failures."""
-        for one in sorted(location.containers.take_unreported(task.pids)):
-            self._emit("signalled", node=name, pod=location.what.value, container=one.name, id=one.id)
+        for container in sorted(location.containers.take_unreported(task.pids)):
+            self._emit(
+                "signalled", node=name, pod=location.what.value, container=container.name, id=container.id
+            )
 
 
 def _shared_location(node: Node) -> NodeLocation | None:
@@ -550,7 +585,7 @@ def _shared_location(node: Node) -> NodeLocation | None:
     )
 
 
-def _ticks() -> int:
+def _boot_ticks() -> int:
     """Return the current time in clock ticks since boot, the unit of process start times."""
     return int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
 
@@ -563,9 +598,10 @@ def _ignore_follow(node: str) -> None:
     """Do nothing. The timeline replaces this default hook."""
 
 
-def _gone_for_good(name: str, left: set[str], done: Callable[[], None], task: Task) -> None:
-    left.discard(name)
-    if not left:
+def _count_stopped(name: str, remaining: set[str], done: Callable[[], None], task: Task) -> None:
+    """Remove a stopped node from ``remaining``, and call ``done`` after the last one."""
+    remaining.discard(name)
+    if not remaining:
         done()
 
 

@@ -27,8 +27,8 @@ class Task:
         self.done = done
         self.pids: list[int] = []
         self.finished_at = 0.0
-        self._quiet = 0
-        self._quiet_since = 0.0
+        self._idle_scans = 0
+        self._idle_since = 0.0
 
     @property
     def leaked_s(self) -> float:
@@ -38,22 +38,23 @@ class Task:
     def step(self, members: Sequence[Member], now: float) -> bool:
         """Send any outstanding signals and return whether the task is complete."""
         if self._work(members, now):
-            self._quiet = 0
+            self._idle_scans = 0
             return False
-        if not self._quiet:
-            self._quiet_since = now
-        self._quiet += 1
-        self.finished_at = self._quiet_since
-        return self._quiet >= _IDLE_SCANS
+        if not self._idle_scans:
+            self._idle_since = now
+        self._idle_scans += 1
+        self.finished_at = self._idle_since
+        return self._idle_scans >= _IDLE_SCANS
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
+        """Send the signals that are still needed, and return whether any work remains."""
         raise NotImplementedError
 
-    def _signal(self, member: Member, number: int) -> None:
+    def _signal(self, member: Member, signum: int) -> None:
         if member.pid not in self.pids:
             self.pids.append(member.pid)
         with contextlib.suppress(ProcessLookupError):
-            os.kill(member.pid, number)
+            os.kill(member.pid, signum)
 
 
 class TerminateTask(Task):
@@ -78,7 +79,8 @@ class TerminateTask(Task):
         self._signalled: set[int] = set()
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
-        members = [m for m in members if self.latest is None or m.started <= self.latest]
+        """Signal the processes, escalating to SIGKILL when due, and return whether any is still alive."""
+        members = [process for process in members if self.latest is None or process.started <= self.latest]
         for member in members:
             if self.number == signal.SIGKILL or now >= self.force_at:
                 self._signal(member, signal.SIGKILL)
@@ -101,21 +103,22 @@ class PauseTask(Task):
         self, since: float, done: Callable[[Task], None], note: Callable[[Sequence[int]], None]
     ) -> None:
         super().__init__(since, done)
-        self._note = note
+        self._record_undo = note
         self.refused = ""
 
     def may_stop(self, pids: Sequence[int]) -> bool:
         """Write undo records for these processes, and return whether they may be stopped."""
         if not self.refused:
             try:
-                self._note(pids)
+                self._record_undo(pids)
             except OSError as problem:
                 self.refused = str(problem.strerror)
         return not self.refused
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
-        running = [m for m in members if not m.stopped]
-        if not self.may_stop([m.pid for m in running]):
+        """Stop the processes that are still running, and return whether there were any."""
+        running = [process for process in members if not process.stopped]
+        if not self.may_stop([process.pid for process in running]):
             return False
         for member in members:
             if member.pid not in self.pids:
@@ -130,11 +133,12 @@ class ResumeTask(Task):
 
     def __init__(self, since: float, done: Callable[[Task], None], by_us: Callable[[Member], bool]) -> None:
         super().__init__(since, done)
-        self._by_us = by_us
+        self._paused_by_agent = by_us
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
-        members = [m for m in members if self._by_us(m)]
-        new = [m for m in members if m.pid not in self.pids]
-        for member in new:  # signal all of them, because a stopped tracee does not show state T
+        """Resume the processes that the agent paused, and return whether any may still be stopped."""
+        members = [process for process in members if self._paused_by_agent(process)]
+        unsignalled = [process for process in members if process.pid not in self.pids]
+        for member in unsignalled:  # signal all of them, because a stopped tracee does not show state T
             self._signal(member, signal.SIGCONT)
-        return bool(new) or any(m.state == "T" for m in members)
+        return bool(unsignalled) or any(process.state == "T" for process in members)

@@ -94,20 +94,24 @@ def _exec_child(
     cwd: str | None,
     stdio: Stdio | tuple[int, int],
     namespace: int | None,
-    waits: int | None,
-    keep: int | None,
+    gate_fd: int | None,
+    keep_fd: int | None,
     identity: Identity | None,
-    host: int | None,
-    first: Callable[[], None] | None,
+    host_pid: int | None,
+    set_up: Callable[[], None] | None,
     intercept: Callable[[], None] | None,
     result_fd: int,
 ) -> NoReturn:
+    """Set up the forked child as ``spawn`` describes, and exec. Write any failure to ``result_fd``.
+
+    ``stage`` names the current step for the error message.
+    """
     stage = "start"
     try:
         os.setsid()
-        if host is not None:
+        if host_pid is not None:
             stage = "enter the host's namespaces for"
-            _enter(host)
+            _enter_namespaces(host_pid)
         if namespace is not None:
             setns(namespace)
         _reset_signals()
@@ -115,22 +119,22 @@ def _exec_child(
         if OriginalLimits.nice is not None:
             os.setpriority(os.PRIO_PROCESS, 0, OriginalLimits.nice)
         stage = "open the files of"
-        _open(stdio)
+        _redirect_stdio(stdio)
         if cwd:
             stage = f"enter {cwd} for"
             os.chdir(cwd)
-        if keep is not None:
-            os.set_inheritable(keep, True)
-        if first is not None:
+        if keep_fd is not None:
+            os.set_inheritable(keep_fd, True)
+        if set_up is not None:
             stage = "repeat the set-up of"
-            first()
+            set_up()
         if intercept is not None:
             stage = "intercept the system calls of"
             intercept()
         if identity is not None:
             stage = "set the user and cgroups of"
             _assume_identity(identity)
-        if waits is not None and not os.read(waits, 1):
+        if gate_fd is not None and not os.read(gate_fd, 1):
             os._exit(0)
         stage = "run"
         os.execvpe(argv[0], list(argv), dict(env))
@@ -147,43 +151,45 @@ def _reset_signals() -> None:
 
     Otherwise the nodes of a runner under ``nohup`` or in a background job would ignore a fault's signals.
     """
-    for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
-        if signal.getsignal(number) == signal.SIG_IGN:
-            signal.signal(number, signal.SIG_DFL)
+    for signum in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
+        if signal.getsignal(signum) == signal.SIG_IGN:
+            signal.signal(signum, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
 
-def _enter(process: int) -> None:
+def _enter_namespaces(pid: int) -> None:
     """Enter a process's namespaces. Open them all first: a new mount namespace may change /proc."""
-    for fd in [os.open(f"/proc/{process}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC) for name in _NAMESPACES]:
+    for fd in [os.open(f"/proc/{pid}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC) for name in _NAMESPACES]:
         setns(fd, 0)
 
 
 def _assume_identity(identity: Identity) -> None:
+    """Join the identity's cgroups, then switch to its groups and user."""
     for folder in identity.cgroups:
         procs = os.path.join(folder, "cgroup.procs")
         with contextlib.suppress(OSError), open(procs, "w") as file:  # the cgroup may have been removed
-            file.write("0")
+            file.write("0")  # pid 0 means the calling process
     if (os.getuid(), os.getgid()) != (identity.uid, identity.gid):
         os.setgroups(list(identity.groups))
         os.setgid(identity.gid)
         os.setuid(identity.uid)
 
 
-def _open(stdio: Stdio | tuple[int, int]) -> None:
+def _redirect_stdio(stdio: Stdio | tuple[int, int]) -> None:
+    """Redirect stdin, stdout and stderr to files, or the two outputs to a pair of descriptors."""
     if not isinstance(stdio, Stdio):
-        null = os.open(os.devnull, os.O_RDONLY)
-        os.dup2(null, 0)
+        null_fd = os.open(os.devnull, os.O_RDONLY)
+        os.dup2(null_fd, 0)
         os.dup2(stdio[0], 1)
         os.dup2(stdio[1], 2)
         return
-    append = os.O_WRONLY | os.O_CREAT | os.O_APPEND
-    for number, path, flags in ((0, stdio.stdin, os.O_RDONLY), (1, stdio.stdout, append)):
-        os.dup2(os.open(path or os.devnull, flags, 0o644), number)
+    append_flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+    for standard_fd, path, flags in ((0, stdio.stdin, os.O_RDONLY), (1, stdio.stdout, append_flags)):
+        os.dup2(os.open(path or os.devnull, flags, 0o644), standard_fd)
     if stdio.stderr == stdio.stdout:
         os.dup2(1, 2)
     else:
-        os.dup2(os.open(stdio.stderr or os.devnull, append, 0o644), 2)
+        os.dup2(os.open(stdio.stderr or os.devnull, append_flags, 0o644), 2)
 
 
 def result_of(status: int) -> str | None:

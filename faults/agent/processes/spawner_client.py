@@ -34,9 +34,9 @@ class Spawner:
         self._loop = loop
         self._emit = emit
         self._name = name
-        self._exited = exited
-        self._lost = lost
-        self._waiting: dict[str, tuple[int, Forked]] = {}
+        self._on_child_exit = exited
+        self._on_lost = lost
+        self._pending_forks: dict[str, tuple[int, Forked]] = {}
         self._unsent: deque[tuple[bytes, int, int]] = deque()
         self._socket: socket.socket | None = None
         self.pid = 0
@@ -63,7 +63,7 @@ class Spawner:
             raise OSError(error)
         self.pid = child.pid
         self._socket = parent_sock
-        LineReader(self._loop, parent_sock.fileno(), self._line, self._end)
+        LineReader(self._loop, parent_sock.fileno(), self._handle_message, self._disconnect)
         self._loop.when_readable(child.pidfd, lambda: self._reap(child.pid, child.pidfd))
 
     def ask(self, node: Node, forked: Forked) -> None:
@@ -80,11 +80,12 @@ class Spawner:
             "address": node.place.address,
             "config": node.program().config,
         }
-        self._waiting[node.name] = (write_fd, forked)
+        self._pending_forks[node.name] = (write_fd, forked)
         self._unsent.append((json.dumps(request).encode() + b"\n", node.place.namespace, read_fd))
         self._send()
 
     def _send(self) -> None:
+        """Send the queued fork requests, each with its namespace and gate descriptors."""
         assert self._socket is not None
         while self._unsent:
             line, namespace, gate = self._unsent[0]
@@ -94,7 +95,7 @@ class Spawner:
                 self._loop.when_writable(self._socket.fileno(), self._send)
                 return
             except OSError:
-                self._end()
+                self._disconnect()
                 return
             os.close(gate)
             self._unsent.popleft()
@@ -104,7 +105,8 @@ class Spawner:
                 self._socket.setblocking(False)
         self._loop.when_writable(self._socket.fileno(), None)
 
-    def _line(self, line: bytes) -> None:
+    def _handle_message(self, line: bytes) -> None:
+        """Handle a message from the spawner: a child's exit, or the result of a fork request."""
         try:
             message = json.loads(line)
             name, pid = str(message["name"]), int(message.get("pid") or 0)
@@ -112,9 +114,9 @@ class Spawner:
             self._emit("problem", text=f"the spawner {self._name} sent an invalid protocol message")
             return
         if "exit" in message:
-            self._exited(name, pid, message["exit"])
-        elif name in self._waiting:
-            gate_fd, on_forked = self._waiting.pop(name)
+            self._on_child_exit(name, pid, message["exit"])
+        elif name in self._pending_forks:
+            gate_fd, on_forked = self._pending_forks.pop(name)
             error = message.get("error")
             if error:
                 os.close(gate_fd)
@@ -122,7 +124,8 @@ class Spawner:
             else:
                 on_forked(pid, gate_fd, None)
 
-    def _end(self) -> None:
+    def _disconnect(self) -> None:
+        """Close the connection, fail the pending fork requests, and report the spawner as lost."""
         if self._socket is None:
             return
         self._loop.forget(self._socket.fileno())
@@ -131,20 +134,20 @@ class Spawner:
         for _, _, gate in self._unsent:
             os.close(gate)
         self._unsent.clear()
-        waiting, self._waiting = self._waiting, {}
-        for name, (gate, forked) in waiting.items():
+        pending, self._pending_forks = self._pending_forks, {}
+        for name, (gate, on_forked) in pending.items():
             os.close(gate)
-            forked(0, None, f"{name}: the spawner {self._name} exited (see its log)")
-        self._lost(self._name)
+            on_forked(0, None, f"{name}: the spawner {self._name} exited (see its log)")
+        self._on_lost(self._name)
 
     def _reap(self, pid: int, pidfd: int) -> None:
         self._loop.forget(pidfd)
         os.close(pidfd)
         os.waitpid(pid, 0)
-        self._end()
+        self._disconnect()
 
     def close(self) -> None:
         """End the program by closing its socket."""
         if self._socket is not None:
-            self._lost = lambda _: None
-            self._end()
+            self._on_lost = lambda _: None
+            self._disconnect()

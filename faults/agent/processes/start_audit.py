@@ -76,7 +76,7 @@ class StartAudit:
             and node.spec.state
             and (location.named or location.what.way == "unit")
         ):
-            read_state(self._loop, node, partial(_rebase, node, node.pid))
+            read_state(self._loop, node, partial(_rebase_restart_counter, node, node.pid))
 
     def stopping(self, node: Node) -> None:
         """Begin to watch for a node's restart. Call this before its processes are signalled."""
@@ -96,6 +96,7 @@ class StartAudit:
             self._explained.update(pids)
 
     def _poll(self, restart: _Restart) -> None:
+        """Wait until the node runs again or is detached. If it runs, look for failed starts in between."""
         node = restart.node
         restart.was_down |= node.want.status == DOWN
         is_attached = node.begun and self._nodes.get(node.name) is node
@@ -106,33 +107,40 @@ class StartAudit:
         if is_attached and node.restart_offset is not None:
             read_state(self._loop, node, partial(self._compare_counter, restart, node.pid))
         elif is_attached:
-            self._read(_EVENTS_AT_END)
+            self._read_events(_EVENTS_AT_END)
             self._check_children(restart)
         del self._restarts[node.name]
         if not self._restarts:
             self._unsubscribe()
 
-    def _report(self, node: Node, code: int | None, *, certain: bool) -> None:
+    def _report_crash(self, node: Node, code: int | None, *, certain: bool) -> None:
         self._emit("crashed", node=node.name, pid=None, code=code, program="", certain=certain)
 
     # --- restart counters
 
     def _compare_counter(self, restart: _Restart, pid: int | None, state: SupervisorState) -> None:
+        """Report a crash if the supervisor counted more restarts than the agent saw exits.
+
+        The crash is reported as uncertain if the counter is unreadable or was reset.
+        """
         node = restart.node
         is_lost, node.is_counter_lost = node.is_counter_lost, False
         if is_lost or state.restarts is None or node.restart_offset is None:
-            self._report(node, None, certain=False)
+            self._report_crash(node, None, certain=False)
         elif state.restarts > node.restart_offset + node.exit_count:
             # Without ``back``, the counter also has any instance that the agent killed before it saw it.
-            self._report(node, None, certain=bool(node.spec.back) or not restart.was_down)
-        _rebase(node, pid, state)
+            self._report_crash(node, None, certain=bool(node.spec.back) or not restart.was_down)
+        _rebase_restart_counter(node, pid, state)
 
     # --- process events
 
     def _subscribe(self) -> None:
+        """Subscribe to the kernel's process events, if that is possible here."""
         with contextlib.suppress(OSError):
             self._events = ProcessEvents()
-            self._loop.when_readable(self._events.socket.fileno(), partial(self._read, _EVENTS_PER_TURN))
+            self._loop.when_readable(
+                self._events.socket.fileno(), partial(self._read_events, _EVENTS_PER_TURN)
+            )
 
     def _unsubscribe(self) -> None:
         events, self._events = self._events, None
@@ -142,12 +150,13 @@ class StartAudit:
             with contextlib.suppress(OSError):
                 events.close()
 
-    def _read(self, limit: int) -> None:
+    def _read_events(self, limit: int) -> None:
         for event in self._events.read(limit) if self._events else ():
             for restart in self._restarts.values():
                 self._record(restart, event)
 
     def _record(self, restart: _Restart, event: ProcessEvent) -> None:
+        """Track the children of the node's ancestors, and forget those whose exit is no failed start."""
         child = restart.children.get(event.pid)
         if event.kind == FORK:
             if event.value in restart.lineage[1:] and event.value != os.getpid():
@@ -156,7 +165,7 @@ class StartAudit:
             child.commands += filter(None, [command_line(event.pid)])
         elif child:
             child.code = event.value
-            by_fault = event.value in _SIGNALLED and any(n.unwanted for n in self._nodes.values())
+            by_fault = event.value in _SIGNALLED and any(node.unwanted for node in self._nodes.values())
             if by_fault or not (event.value or restart.command in child.commands):
                 del restart.children[event.pid]
 
@@ -173,7 +182,7 @@ class StartAudit:
                 continue
             # Without a supervisor, the command may be another node's. A daemon's launcher exits with code 0.
             if is_supervised and child.code and commands.intersection(child.commands):
-                self._report(node, child.code, certain=True)
+                self._report_crash(node, child.code, certain=True)
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):
                 suspect_codes.append(child.code)
@@ -182,7 +191,7 @@ class StartAudit:
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
             suspect_codes.append(None)
         if suspect_codes:
-            self._report(node, suspect_codes[0], certain=False)
+            self._report_crash(node, suspect_codes[0], certain=False)
 
 
 def _lineage(pid: int | None) -> list[int]:
@@ -205,10 +214,11 @@ def _may_be_node(child: _Child) -> bool:
 
 
 def _is_container_id(node: Node) -> bool:
+    """Return whether the node is found by container ID or pod UID, rather than by a container's name."""
     return isinstance(node.place, NodeLocation) and node.place.contained and not node.place.named
 
 
-def _rebase(node: Node, pid: int | None, state: SupervisorState) -> None:
+def _rebase_restart_counter(node: Node, pid: int | None, state: SupervisorState) -> None:
     """Align the node's exit count with its restart counter, unless the node has exited since the query."""
     if state.restarts is not None and (node.restart_offset is None or node.pid == pid):
         node.restart_offset = state.restarts - node.exit_count

@@ -64,7 +64,7 @@ class Starter:
         self._holder = holder
         self._spawners = spawners
         self._on_started = born
-        self._stops = stops
+        self._paused_processes = stops
         self.interceptor = Interceptor(loop)
         self._queue: deque[tuple[Node, Ready]] = deque()
 
@@ -72,9 +72,10 @@ class Starter:
         """Queue a node to be started."""
         self._queue.append((node, ready))
         if len(self._queue) == 1:
-            self._loop.after(0, self._next)
+            self._loop.after(0, self._start_next)
 
-    def _next(self) -> None:
+    def _start_next(self) -> None:
+        """Start the first queued node, and leave the next one for the event loop's next turn."""
         node, ready = self._queue[0]
         if node.unwanted:
             ready(node, None, None)
@@ -84,11 +85,12 @@ class Starter:
             self._fork(node, ready)
         self._queue.popleft()
         if self._queue:
-            self._loop.after(0, self._next)
+            self._loop.after(0, self._start_next)
 
     # --- direct fork
 
     def _fork(self, node: Node, ready: Ready) -> None:
+        """Fork the node's program, holding it before exec if it must be paused or get clock skew."""
         spec = node.spec
         program = node.program()
         if not program.run:
@@ -112,14 +114,15 @@ class Starter:
             return
         self._on_started(node, child.pid, child.pidfd)
         if paused:  # it reaches exec only after it is resumed
-            node.reach = partial(self._reached, node, child, self._late)
-            self._pass(node, child.pid, child.gate, partial(ready, node, child.pid, None))
+            node.reach = partial(self._on_exec_result, node, child, self._report_late_failure)
+            self._release_when_ready(node, child.pid, child.gate, partial(ready, node, child.pid, None))
         else:
-            node.reach = partial(self._reached, node, child, ready)
-            self._pass(node, child.pid, child.gate, _noop)
+            node.reach = partial(self._on_exec_result, node, child, ready)
+            self._release_when_ready(node, child.pid, child.gate, _noop)
         self._loop.when_readable(child.status, node.reach)
 
-    def _reached(self, node: Node, child: Child, ready: Ready) -> None:
+    def _on_exec_result(self, node: Node, child: Child, ready: Ready) -> None:
+        """Complete a start once the child has called exec, or has failed before it."""
         self._loop.forget(child.status)
         error = result_of(child.status)
         os.close(child.status)
@@ -138,13 +141,15 @@ class Starter:
         else:
             ready(node, child.pid, None)
 
-    def _late(self, node: Node, pid: int | None, error: str | None) -> None:
+    def _report_late_failure(self, node: Node, pid: int | None, error: str | None) -> None:
+        """Report an exec failure of a paused node, whose start was already reported."""
         if error:
             self._emit("problem", text=error, node=node.name, command="start")
 
     # --- through a spawner
 
     def _request_fork(self, node: Node, name: str, ready: Ready) -> None:
+        """Ask the named spawner to fork the node, after restoring its set-up files if it was wiped."""
         spawner = self._spawners.get(name)
         if spawner is None:
             ready(node, None, f"{node.name}: there is no spawner {name!r}")
@@ -156,9 +161,12 @@ class Starter:
                 ready(node, None, f"{node.name} could not be set up again: {problem}")
                 return
             node.bare = False
-            spawner.ask(node, partial(self._forked, node, ready))
+            spawner.ask(node, partial(self._on_spawner_reply, node, ready))
 
-    def _forked(self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None) -> None:
+    def _on_spawner_reply(
+        self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None
+    ) -> None:
+        """Register the process that a spawner has forked and release it, or report the failure."""
         if error is None:
             try:
                 self._on_started(node, pid, syscalls.pidfd_open(pid))
@@ -169,21 +177,24 @@ class Starter:
                 os.close(gate)
             ready(node, None, error)
         elif node.unwanted:
-            self._pass(node, pid, gate, partial(ready, node, None, None))
+            self._release_when_ready(node, pid, gate, partial(ready, node, None, None))
         else:
-            self._pass(node, pid, gate, partial(ready, node, pid, None))
+            self._release_when_ready(node, pid, gate, partial(ready, node, pid, None))
 
     # --- the gate
 
-    def _pass(self, node: Node, pid: int, gate: int | None, callback: Callable[[], None]) -> None:
+    def _release_when_ready(
+        self, node: Node, pid: int, gate: int | None, callback: Callable[[], None]
+    ) -> None:
+        """Open a held process's gate once it is in its namespace and, if necessary, traced."""
         if gate is None:
             callback()
         elif not node.unwanted and not self._is_inside(node, pid):
-            self._loop.after(_START_SPACING_S, partial(self._pass, node, pid, gate, callback))
+            self._loop.after(_START_SPACING_S, partial(self._release_when_ready, node, pid, gate, callback))
         elif not node.unwanted and self._holder.holds(node.name):
-            self._holder.adopt(node.name, pid, partial(self._open, node, pid, gate, callback))
+            self._holder.adopt(node.name, pid, partial(self._open_gate, node, pid, gate, callback))
         else:
-            self._open(node, pid, gate, callback)
+            self._open_gate(node, pid, gate, callback)
 
     def _is_inside(self, node: Node, pid: int) -> bool:
         """Return whether the process has exited or entered its namespace, which makes it a member."""
@@ -192,23 +203,24 @@ class Starter:
         except OSError:
             return True
 
-    def _open(self, node: Node, pid: int, gate: int, callback: Callable[[], None]) -> None:
+    def _open_gate(self, node: Node, pid: int, gate: int, callback: Callable[[], None]) -> None:
         """Release a forked process that waits before exec, after sending SIGSTOP if the node is paused.
 
         If the start was cancelled, only close the pipe, which makes the process exit.
         """
         if not node.unwanted and node.pid == pid and node.pidfd is not None:
             if node.want.status == PAUSED:
-                self._stop(node, node.pidfd)
+                self._pause_before_exec(node, node.pidfd)
             with contextlib.suppress(BrokenPipeError):
                 os.write(gate, b"g")
         os.close(gate)
         callback()
 
-    def _stop(self, node: Node, pidfd: int) -> None:
+    def _pause_before_exec(self, node: Node, pidfd: int) -> None:
+        """Write the undo record for a held process, and send it SIGSTOP."""
         assert node.pid is not None
         try:
-            self._stops.record_undo(node.name, [node.pid])
+            self._paused_processes.record_undo(node.name, [node.pid])
             syscalls.pidfd_send_signal(pidfd, signal.SIGSTOP)
         except ProcessLookupError:
             return

@@ -212,7 +212,8 @@ def _reject_same_address(
             for second in names:
                 if first != second and cut_between(first, second):
                     raise ValueError(
-                        f"{first} and {second} have the same address: they cannot be partitioned from each other"
+                        f"{first} and {second} have the same address: they cannot be partitioned from each "
+                        "other"
                     )
         for peer in node_addresses:
             if peer in names:

@@ -26,8 +26,8 @@ def device_of(folder: str) -> str:
     if not os.path.isdir(path):
         file_system = mounted_at(folder)
         raise CgroupError(
-            f"the data folder {folder} is on {file_system or 'a file system'} without a block device, so it cannot "
-            "be throttled; put it on a disk (or an image on a loop device)"
+            f"the data folder {folder} is on {file_system or 'a file system'} without a block device, so it "
+            "cannot be throttled; put it on a disk (or an image on a loop device)"
         )
     if os.path.exists(path + "/partition"):
         return read(os.path.realpath(path) + "/../dev")

@@ -69,7 +69,7 @@ class Usage:
             answer(result)
 
     def _pids(self, names: list[str]) -> dict[str, list[int]]:
-        members = self._nodes.members(self._nodes[n] for n in names)
+        members = self._nodes.members(self._nodes[node_name] for node_name in names)
         return {name: [member.pid for member in members[name]] for name in names}
 
     def _read_usage(self, name: str, pids: list[int]) -> dict[str, Any]:

@@ -183,8 +183,8 @@ def reject_indistinguishable(namespaces: Mapping[str, int], addresses: Mapping[s
     for name, inode in namespaces.items():
         if inode and first_owner.setdefault(inode, name) != name:
             raise ValueError(
-                f"{first_owner[inode]} and {name} share a network namespace, so the traffic between them cannot be"
-                " shaped"
+                f"{first_owner[inode]} and {name} share a network namespace, so the traffic between them "
+                "cannot be shaped"
             )
         for address in addresses[name]:
             if first_owner.setdefault(address, name) != name:

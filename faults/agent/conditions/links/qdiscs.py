@@ -72,7 +72,8 @@ class QdiscTrees:
             if qdisc.link in links and is_foreign:
                 hint = "left by an earlier run; `seatrial heal` removes it" if qdisc.handle == ROOT else ""
                 return (
-                    f"interface {qdisc.link} already has a qdisc ({qdisc.kind} {qdisc.handle >> 16:x}:), which "
+                    f"interface {qdisc.link} already has a qdisc ({qdisc.kind} {qdisc.handle >> 16:x}:), "
+                    "which "
                     "Seatrial does not replace" + (f" ({hint})" if hint else "")
                 )
         return None

@@ -125,8 +125,8 @@ class LinksReconciler:
         )
         if self._uses_netem and rate_limited_count > _MAX_RATE_LIMITED_NODES:
             raise ValueError(
-                f"at most {_MAX_RATE_LIMITED_NODES} nodes on this host can have their own bandwidth limit, not "
-                f"{rate_limited_count}"
+                f"at most {_MAX_RATE_LIMITED_NODES} nodes on this host can have their own bandwidth limit, "
+                f"not {rate_limited_count}"
             )
         if not self._interfaces.central:
             locations = {name: self._location_of(name) for name in links.names}

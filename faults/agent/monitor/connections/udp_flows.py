@@ -223,7 +223,10 @@ class UdpFlows:
                 f"{node} also listens on TCP port {port}, so its UDP traffic may be only discovery"
             )
         elif source_port not in first_ports and port not in first_ports:
-            text = f"{node} receives UDP traffic on ports {first_ports[1]} and {port}, so some may be only discovery"
+            text = (
+                f"{node} receives UDP traffic on ports {first_ports[1]} and {port}, "
+                f"so some may be only discovery"
+            )
             self._ambiguous.setdefault(node, text)
 
     def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:

@@ -174,7 +174,7 @@ class Splitter:
             yield from _extend_partial(self._partial_line, rest, written)
 
     def _feed_line(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
-        """Unwrap one line of the file, and yield its text unless a later entry of the runtime continues it."""
+        """Unwrap one line of the file, and yield its text unless a later runtime entry continues it."""
         entry = container_logs.read(line)
         if not entry.ends:
             yield from _extend_partial(

@@ -99,7 +99,7 @@ class Pair:
             self._expect_next(self.due, self.next_sent, period)
 
     def _expect_next(self, own_time: float, sent_at: float | None, period: float) -> None:
-        """Set when the next remote heartbeat is due: one period later, in own time and on the sender's clock."""
+        """Expect the next remote heartbeat one period later, in own time and on the sender's clock."""
         self.due, self.next_sent = own_time + period, None if sent_at is None else sent_at + period
 
     def arrive(self, number: int) -> None:

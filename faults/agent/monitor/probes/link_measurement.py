@@ -304,7 +304,7 @@ class _Measurement:
             flow.offered = sent_counts[flow.index] * packet_bits / (now - start)
 
     def _burst(self, flow: Flow, data: bytes, count: int, slice_end: float) -> int:
-        """Send up to ``count`` packets of a train, and return how many. Drops at a full queue are expected."""
+        """Send up to ``count`` packets of a train; return how many. Drops at a full queue are expected."""
         sock, destination = self._socks[flow.a], self._addresses[flow.b]
         for sent in range(count):
             try:

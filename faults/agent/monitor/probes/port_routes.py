@@ -44,7 +44,8 @@ def read_routes(rows: Iterable[Sequence[Any]] | None) -> Routes:
             is_address(target) and 0 < port < 65536 for target, port in targets
         ):
             raise Refused(
-                f"invalid route from {sender} to {receiver}: expected protocol 6 or 17, IP addresses and ports"
+                f"invalid route from {sender} to {receiver}: expected protocol 6 or 17, IP addresses and "
+                "ports"
             )
         routes[str(sender), str(receiver)] = Route(protocol, targets)
     return routes

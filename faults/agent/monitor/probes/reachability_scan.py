@@ -157,9 +157,7 @@ class ReachabilityScanner:
     def _run_scan(
         self, names: list[str] | None, wait_s: float, mark: int | None, start_at: float
     ) -> Task[ScanResult]:
-        """Send a datagram between all pairs, wait, retry the missing ones if warranted, and return the
-        result.
-        """
+        """Send a datagram between all pairs, wait, retry missing ones if warranted, and return the result."""
         group = self._group(names)  # bind first: other hosts may start slightly earlier
         for pair, route in self.routes.items():
             for name in set(pair).intersection(group.names):

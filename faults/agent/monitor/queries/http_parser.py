@@ -51,7 +51,8 @@ def _read_head(raw_head: bytes) -> _Head:
     for encoding in _ENCODING.findall(head):
         if encoding != b"identity":
             raise MalformedResponse(
-                f"the response is compressed with {encoding.decode(errors='replace')}, which was not requested"
+                f"the response is compressed with {encoding.decode(errors='replace')}, which was not "
+                "requested"
             )
     return _Head(status, length, chunked, keep_alive, location[1].decode() if location else "")
 

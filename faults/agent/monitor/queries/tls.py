@@ -30,7 +30,7 @@ class TlsSocket(ssl.SSLSocket):
         except _RETRY as error:
             return select.EPOLLIN if isinstance(error, ssl.SSLWantReadError) else select.EPOLLOUT
         except ssl.SSLError as error:
-            raise _plain(error) from None
+            raise _as_socket_error(error) from None
         return 0
 
     def send(self, data: Any, flags: int = 0) -> int:
@@ -40,27 +40,28 @@ class TlsSocket(ssl.SSLSocket):
         except ssl.SSLError as error:
             if not isinstance(error, _RETRY):
                 self.recv()  # raises the alert that the server sent before it closed, if any
-            raise _plain(error) from None
+            raise _as_socket_error(error) from None
 
     def recv(self, buflen: int = 1 << 14, flags: int = 0) -> bytes:
         """Receive one record."""
         try:
             return super().recv(buflen, flags)
         except ssl.SSLError as error:
-            raise _plain(error) from None
+            raise _as_socket_error(error) from None
 
 
-def _plain(error: ssl.SSLError) -> OSError:
+def _as_socket_error(error: ssl.SSLError) -> OSError:
+    """Convert a TLS error to what a plain socket would raise, or to EPROTO with a hint for the user."""
     if isinstance(error, _RETRY):
         return BlockingIOError()
     if isinstance(error, ssl.SSLCertVerificationError):
-        key = "server_name" if error.verify_code in _NAME_MISMATCH else "ca"
-        return OSError(errno.EPROTO, f"TLS: {error.verify_message.rstrip('.')}; check 'tls.{key}'")
+        setting = "server_name" if error.verify_code in _NAME_MISMATCH else "ca"
+        return OSError(errno.EPROTO, f"TLS: {error.verify_message.rstrip('.')}; check 'tls.{setting}'")
     reason = (error.reason or "").lower().replace("_", " ")
     if not reason or "eof" in reason:
         return OSError(errno.ECONNRESET, "reset")
-    rejected = "certificate" in reason or "unknown ca" in reason
-    hint = "check 'tls.cert' and 'tls.key'" if rejected else "check that the port serves TLS"
+    certificate_rejected = "certificate" in reason or "unknown ca" in reason
+    hint = "check 'tls.cert' and 'tls.key'" if certificate_rejected else "check that the port serves TLS"
     return OSError(errno.EPROTO, f"TLS: {reason}; {hint}")
 
 
@@ -81,12 +82,18 @@ def read_tls(described: Any, protocol: str = "http/1.1") -> TlsClient:
     """Parse ``{"ca", "cert", "key", "server_name", "verify"}``; the first three are PEM. Raises Refused."""
     if not isinstance(described, Mapping):
         raise Refused("'tls' must be a mapping")
-    ca, cert, key, name = texts = [described.get(k) for k in ("ca", "cert", "key", "server_name")]
+    ca, cert, key, server_name = texts = [
+        described.get(field) for field in ("ca", "cert", "key", "server_name")
+    ]
     if not all(text is None or isinstance(text, str) for text in texts):
         raise Refused("'ca', 'cert', 'key' and 'server_name' of 'tls' must be strings")
-    if name and not (name.isascii() and name.isprintable() and all(0 < len(p) < 64 for p in name.split("."))):
-        raise Refused(f"'tls.server_name' is not a valid host name: {name!r}")
-    return _client(_context(ca, cert, key, described.get("verify") is not False, protocol), name or "")
+    if server_name and not (
+        server_name.isascii()
+        and server_name.isprintable()
+        and all(0 < len(label) < 64 for label in server_name.split("."))
+    ):
+        raise Refused(f"'tls.server_name' is not a valid host name: {server_name!r}")
+    return _client(_context(ca, cert, key, described.get("verify") is not False, protocol), server_name or "")
 
 
 _client = lru_cache(maxsize=4096)(TlsClient)
@@ -96,6 +103,7 @@ _client = lru_cache(maxsize=4096)(TlsClient)
 def _context(
     ca: str | None, cert: str | None, key: str | None, verify: bool, protocol: str
 ) -> ssl.SSLContext:
+    """Build a client's TLS context from PEM texts, offering ``protocol`` by ALPN. Raises Refused."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.sslsocket_class = TlsSocket
     context.minimum_version = ssl.TLSVersion.TLSv1_2
