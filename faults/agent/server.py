@@ -403,6 +403,7 @@ class Server:
             )
 
         def shut_down(errors: list[str]) -> None:
+            """Close all components, undo the remaining records, report the failures, and stop the loop."""
             for spawner in list(self._spawners.values()):
                 spawner.close()
             self._clocks.close()

@@ -232,7 +232,7 @@ class Timeline:
         unknown = (
             set(state)
             - {"status", *desired_partitions.PARTS, "clocks", "versions"}
-            - {known.part for known in self._reconcilers}
+            - {supported.part for supported in self._reconcilers}
         )
         if unknown:
             raise ValueError(f"this agent does not support these conditions: {', '.join(sorted(unknown))}")

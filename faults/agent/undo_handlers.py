@@ -33,7 +33,7 @@ def undo_all(
 ) -> tuple[list[Record], list[Record]]:
     """Undo records in reverse order, calling ``done(n)`` after each success.
 
-    Return the undone records and the failed records. Each failed record has its reason in ``error``.
+    Return the undone records and the failed records. Each failed record has its reason in ``why``.
     """
     undone: list[Record] = []
     failed: list[Record] = []

@@ -44,9 +44,8 @@ def cgroup_path(way: str, name: str) -> str | None:
     pattern = _cgroup_name_pattern(way, name)
     for folder, subfolders, _ in os.walk(_hierarchy_root()):
         for subfolder in subfolders:
-            if (
-                pattern.fullmatch(subfolder) and "conmon" not in subfolder
-            ):  # skip the container's monitor process
+            # Skip the container's monitor process.
+            if pattern.fullmatch(subfolder) and "conmon" not in subfolder:
                 return os.path.join(folder, subfolder)
     return None
 

@@ -40,7 +40,7 @@ def run_restart_command(
     delegate: Callable[[], None] | None = None,
     overdue: Callable[[], None] | None = None,
 ) -> None:
-    """Restart a node by running its ``start_command`` command on the host.
+    """Restart a node by running its ``back`` command on the host.
 
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
@@ -56,9 +56,7 @@ def run_restart_command(
     def await_process() -> None:
         """Wait for the node's process after the command has run, and watch for an early exit."""
         overdue_timer.cancel()
-        if (
-            node.restart_offset is not None
-        ):  # ``start_command`` has reset the counter; a pending restart may follow
+        if node.restart_offset is not None:  # ``back`` has reset the counter; a pending restart may follow
             node.restart_offset = int(state_before_start.status != "exited") - exit_count
         loop.after(_APPEAR_TIMEOUT_S, partial(finish, "none of its processes appeared"))
         if node.spec.state and crashed:

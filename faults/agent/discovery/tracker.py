@@ -136,9 +136,8 @@ class NodeTracker:
         started_at = now()
         next_change_at = self._timeline.next_at
         if next_change_at is not None and 0 < next_change_at - started_at < _CHANGE_MARGIN_S:
-            self._loop.at(
-                next_change_at + _CHANGE_MARGIN_S, self._tick
-            )  # polling must not delay a scheduled change
+            # Polling must not delay a scheduled change.
+            self._loop.at(next_change_at + _CHANGE_MARGIN_S, self._tick)
             return
         cpu_time_before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
         self.poll()
@@ -248,10 +247,10 @@ class NodeTracker:
             return
         if node.forked and node.pid is not None and not external_members and not moved:
             return  # the agent just started this process, with its faults already applied
-        held = self._timeline.concerns(node.name, moved=moved) and bool(members)
-        if reason is None and not held and not had_no_processes and node.ended_at is None:
+        is_faulted = self._timeline.concerns(node.name, moved=moved) and bool(members)
+        if reason is None and not is_faulted and not had_no_processes and node.ended_at is None:
             return
-        self._apply(node, external_members, reason or "a new process appeared", moved=moved, held=held)
+        self._apply(node, external_members, reason or "a new process appeared", moved=moved, held=is_faulted)
 
     def _update_main(self, node: Node, main: Member | None) -> None:
         """Watch the node's main process, and record its supervisor and identity for a later restart."""
@@ -313,6 +312,7 @@ class NodeTracker:
         step_done()
 
     def _emit_location(self, node: Node, reason: str, leaked_s: float) -> None:
+        """Emit a ``place`` event with the node's current addresses, processes and namespace."""
         location = _location(node)
         pids = sorted(member.pid for member in self._nodes.members([node])[node.name])
         if pids:

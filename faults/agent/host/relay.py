@@ -47,9 +47,8 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
         sock = connect(folder)
         if sock:
             return sock
-        if (
-            start_status and time.monotonic() > deadline
-        ):  # try at least once, even if a slow host used up the time
+        # Try at least once, even if a slow host used up the time.
+        if start_status and time.monotonic() > deadline:
             break
         if folder.removed:  # by a daemon that just ended
             folder = StateFolder(folder.name)

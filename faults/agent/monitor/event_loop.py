@@ -41,13 +41,13 @@ class MonitorLoop:
         self._epoll = select.epoll()
         self._handlers: dict[int, Callable[[int], None]] = {}
         self._timers: list[tuple[float, int, MonitorTimer]] = []
-        self._sequence = count()
-        self._running = True
+        self._order = count()
+        self._alive = True
 
     def at(self, when: float, call: Callable[[], None]) -> MonitorTimer:
         """Call once at ``when`` (monotonic seconds), or as soon as possible if that has passed."""
         timer = MonitorTimer(call)
-        heapq.heappush(self._timers, (when, next(self._sequence), timer))
+        heapq.heappush(self._timers, (when, next(self._order), timer))
         return timer
 
     def watch(self, fd: int, events: int, call: Callable[[int], None]) -> None:
@@ -90,12 +90,12 @@ class MonitorLoop:
 
     def stop(self) -> None:
         """Make ``run`` return after the current iteration."""
-        self._running = False
+        self._alive = False
 
     def run(self) -> None:
         """Dispatch events until ``stop`` is called."""
         timers, handlers, poll = self._timers, self._handlers, self._epoll.poll
-        while self._running:
+        while self._alive:
             now = monotonic()
             while timers and timers[0][0] <= now:
                 call = heapq.heappop(timers)[2].call

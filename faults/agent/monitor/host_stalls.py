@@ -156,9 +156,8 @@ class HostStallDetector:
         """Measure how late this timer is. After a freeze or a full period, read the counters and report."""
         assert self._reading is not None
         now = monotonic()
-        late_s = (
-            now - self._last_tick_at - TICK_S - (process_time() - self._cpu_time_at_tick)
-        )  # own work is no stall
+        # Own work is no stall.
+        late_s = now - self._last_tick_at - TICK_S - (process_time() - self._cpu_time_at_tick)
         frozen_since = self._last_tick_at if late_s >= FREEZE_S else None
         self._schedule()
         if frozen_since is not None or now - self._reading.at >= PERIOD_S:

@@ -462,8 +462,8 @@ class Nodes:
                     node, TerminateTask(since, on_stopped, signum, now() + _ESCALATE_S, spare_after)
                 )
             elif node.begun and wipes:
-                why = "not wiped, because an earlier step was still stopping the node"
-                self._emit("wiped", node=name, gone=None, why=why)
+                reason = "not wiped, because an earlier step was still stopping the node"
+                self._emit("wiped", node=name, gone=None, why=reason)
 
     def _restart_after_stop(self, reason: str, node: Node, wipes: bool, task: Task) -> None:
         """Run a terminated node's disk operations and its wipe, if any, then start it again."""

@@ -121,9 +121,8 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
     encoding_class = word >> 25 & 15
     if encoding_class in (4, 6, 12, 14):  # loads and stores
         return word
-    if (
-        encoding_class in (8, 9) and word & 0xFF800000 != 0xF3800000
-    ):  # data processing (immediate), except autiasppc
+    # Data processing (immediate), except autiasppc.
+    if encoding_class in (8, 9) and word & 0xFF800000 != 0xF3800000:
         return word
     # Data processing (register), except pointer authentication that depends on the PC.
     if encoding_class in (5, 13) and word & 0xFFFF8000 != 0xDAC18000:

@@ -96,9 +96,8 @@ def _decode(code: bytes, start: int) -> Instruction:
     elif opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
         operand_size = 1 if opcode == 0xF6 else 2 if is_16_bit else 4
         immediate_size = operand_size if code[cursor] >> 3 & 7 < 2 else 0
-    elif not (
-        opcode in _PLAIN or (opcode < 0x40 and opcode & 7 < 4)
-    ):  # the arithmetic on registers and memory
+    elif not (opcode in _PLAIN or (opcode < 0x40 and opcode & 7 < 4)):
+        # Not one of the arithmetic instructions on registers and memory.
         raise RelocationError(f"unsupported opcode {opcode:02x}")
     operands_size, is_rip_relative = _operands(code, cursor)
     if is_rip_relative:

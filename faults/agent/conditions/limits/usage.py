@@ -47,6 +47,7 @@ class Usage:
         def on_probe_done(
             name: str, limits_at_start: Mapping[str, Any] | None, disk: dict[str, Any] | None
         ) -> None:
+            """Store a node's disk result, or measure again if its limits changed during the probe."""
             limits_unchanged = limits_at_start == self._limits.wanted(name)
             tries_left[name] -= 1
             if not limits_unchanged and tries_left[name]:

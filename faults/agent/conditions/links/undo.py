@@ -14,7 +14,7 @@ from faults.agent.kernel.netlink import Netlink
 
 
 def undo_shape(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``netlink_client`` (indices).
+    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``links`` (indices).
 
     Returns None on success, otherwise a description of what remains. Namespace inodes are reused, so if the
     table has another owner's comment, the root qdiscs are treated as that owner's too.

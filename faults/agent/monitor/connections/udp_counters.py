@@ -98,10 +98,11 @@ class UdpCounters:
     def _commands(self, version: int) -> list[bytes]:
         """Build the table that counts the packets of one IP version by addresses and ports."""
         family, address_type, source_offset, address_size = _VERSIONS[version]
+        # Both ports are one 32-bit value.
         key_type = (
             address_type << 12 | address_type << 6 | nft.TYPE_MARK,
             2 * address_size + 4,
-        )  # both ports are one 32-bit value
+        )
         register = nft.REG32_00
         # The kernel has a fast path for loads of up to four bytes.
         load_addresses = (

@@ -58,7 +58,7 @@ def resolve(
         raise Refused(f"resolve: between 1 and {_MAX_HOSTS} hosts can be queried at once")
     outcomes: dict[str, Outcome] = {}
 
-    def record_outcome(host: str, outcome: Outcome) -> None:
+    def record(host: str, outcome: Outcome) -> None:
         outcomes[host] = outcome
         if len(outcomes) == len(encoded):
             if temp_server is not None:
@@ -70,9 +70,7 @@ def resolve(
     queries: list[_DnsQuery] = []
     try:
         for host, name in encoded.items():
-            queries.append(
-                _DnsQuery(loop, nodes, node, address, name, lambda o, h=host: record_outcome(h, o))
-            )  # type: ignore[misc]
+            queries.append(_DnsQuery(loop, nodes, node, address, name, lambda o, h=host: record(h, o)))  # type: ignore[misc]
     except BaseException:
         for query in queries:
             query.close()

@@ -162,10 +162,11 @@ class _Measurement:
                 sock.setsockopt(socket.IPPROTO_UDP, option, 1)
         else:
             sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
+        # SO_RCVBUFFORCE, SO_SNDBUFFORCE
         for privileged_option, ordinary_option in (
             (33, socket.SO_RCVBUF),
             (32, socket.SO_SNDBUF),
-        ):  # SO_RCVBUFFORCE, SO_SNDBUFFORCE
+        ):
             try:
                 sock.setsockopt(socket.SOL_SOCKET, privileged_option, _BUFFER)
             except OSError:

@@ -120,12 +120,13 @@ def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> N
     load = [(0x20, 0, 0, offset)]  # ld [offset]
     if sock.family == socket.AF_INET:
         load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + offset]
+    # jeq, ret all, ret nothing
     program = [
         *load,
         (0x15, 0, 1, prefix_word),
         (0x06, 0, 0, 0xFFFF),
         (0x06, 0, 0, 0),
-    ]  # jeq, ret all, ret nothing
+    ]
     bytecode = ctypes.create_string_buffer(
         b"".join(struct.pack("=HBBI", *instruction) for instruction in program)
     )

@@ -185,9 +185,8 @@ class GrpcSession:
         if len(self._header_block) > _MAX_HEADERS:
             raise MalformedResponse("too large")
         if flags & END_HEADERS:
-            headers = self._decoder.decode(
-                self._header_block
-            )  # also those of a cancelled call fill the table
+            # Also those of a cancelled call fill the table.
+            headers = self._decoder.decode(self._header_block)
             if is_current:
                 self.headers.update(headers)
                 if self._header_flags & END_STREAM or self.headers.get(":status") != "200":

@@ -160,7 +160,7 @@ class Connection:
     def _has_response(self) -> bool:
         return self._response.begun
 
-    def _broken(self, why: str) -> None:
+    def _broken(self, reason: str) -> None:
         """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
         if self._used and not self._has_response() and self.current is not None:
             exchange, self.current = self.current, None
@@ -170,7 +170,7 @@ class Connection:
             if queued is not None:
                 self._fetcher.submit(queued)
         else:
-            self.fail(why)
+            self.fail(reason)
 
     def fail(self, why: str) -> None:
         """Close the connection, fail the current request and resubmit the queued request."""

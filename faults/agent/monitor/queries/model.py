@@ -223,9 +223,8 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     argv = described["command"]
     if not isinstance(argv, list) or not argv or argv[0] == "":
         raise Refused(f"node {node}: 'command' must be a list: a program and its arguments")
-    if any(
-        not isinstance(argument, (str, int)) or "\0" in str(argument) for argument in argv
-    ):  # a height is a number
+    # A height is a number.
+    if any(not isinstance(argument, (str, int)) or "\0" in str(argument) for argument in argv):
         raise Refused(f"node {node}: 'command' must be a list of strings")
     env = described.get("env") or {}
     if not isinstance(env, Mapping) or any(
