@@ -78,7 +78,7 @@ class _Target:
     def due(self, now: float, every: float) -> Query | None:
         """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart.
 
-        ``every`` is the sampling interval. A query that is due within half an interval is sent in this round.
+        A query that is due within half an interval is sent in this round.
         """
         entry = self.entry
         if self.exchange is not None or now < self.next - every / 2:
