@@ -80,7 +80,7 @@ METRICS = {
     ),
     "seatrial_waiting": Definition(
         "gauge",
-        "1 while watch waits between trials: for a pause, quiet hours or an unwell network.",
+        "1 while watch waits between trials: for a pause, quiet hours or an unhealthy network.",
         ("why",),
     ),
     "seatrial_next_trial_timestamp_seconds": Definition(

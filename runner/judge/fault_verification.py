@@ -275,6 +275,8 @@ def _overall(
                 return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"
             if measured.effective is None:
                 return None, measured.why or "the fault's effect was not measured"
+            if not measured.effective:
+                return False, measured.why or f"the measurement of '{claim}' showed no effect"
     return True, ""
 
 

@@ -262,7 +262,8 @@ def _after(
     """Return the recovery window that opens when the last of these temporary faults has ended."""
     temporary = [proof for proof in proofs if not proof.occurrence.permanent]
     if not temporary:
-        return _no_window(fault_name, "there was no fault that ended", "give the fault a duration with 'for'")
+        remedy = "give the fault a duration with 'for'" if proofs else "check why no fault was injected"
+        return _no_window(fault_name, "there was no fault that ended", remedy)
     ends = [ended(index, proof) for proof in temporary]
     if None in ends:
         unfinished = next(

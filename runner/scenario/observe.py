@@ -279,7 +279,7 @@ def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> 
     """Return one query of a preset with the scenario's overrides, such as ports and credentials.
 
     ``ask`` is that query, ``asks`` are all of the preset's queries, and ``given`` holds the overrides. An
-    ``every`` in clock time can only lengthen the query's own interval.
+    ``every`` in clock time can only lengthen an interval that the query gives in clock time.
     """
     ports: Mapping[str, int] = given.ports
     port_name = next(iter(ask.ports), None)  # a query is sent to its first port
@@ -291,7 +291,12 @@ def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> 
             # A port with another name replaces the preset's only if the preset uses a single port.
             ports = ask.ports
     every = ask.every
-    if given.every and (every is None or given.every.is_protocol or every.seconds() < given.every.seconds()):
+    if given.every and (
+        every is None
+        or every.is_protocol
+        or given.every.is_protocol
+        or every.seconds() < given.every.seconds()
+    ):
         every = given.every
     return replace(
         ask,

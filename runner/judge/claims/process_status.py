@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Literal
 
@@ -51,10 +51,14 @@ def _nodes(occurrence: Occurrence, interval: Interval) -> list[str]:
 
 def _first_event(index: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
     """Return the node's first event of this kind in the time range, if any."""
+    return next(_events(index, kind, node, start, end), None)
+
+
+def _events(index: JournalIndex, kind: str, node: str, start: float, end: float) -> Iterator[LifeEvent]:
+    """Yield the node's events of this kind in the time range."""
     for event in index.life:
         if event["event"] == kind and event.get("node") == node and start <= float(event["t"]) <= end:
-            return event
-    return None
+            yield event
 
 
 def _verify_lasting(
@@ -272,14 +276,16 @@ def _premature_return(
     index: JournalIndex, node: str, claim: ProcessClaim, start: float, end: float
 ) -> LifeEvent | None:
     """Return the event with which a node ran again while it should still have been down or paused."""
-    if claim == "down":
-        event = _first_event(index, "started", node, start + 1e-3, end - TOLERANCE_S)
-        # Tolerate a supervisor's respawn that the agent immediately killed and reported as down.
-        if event and _first_event(index, "down", node, float(event["t"]), float(event["t"]) + TOLERANCE_S):
-            return None
-        return event
-    event = _first_event(index, "resumed", node, start + 1e-3, end - TOLERANCE_S)
-    return None if event and index.line.status(float(event["t"]), node) == "down" else event
+    kind = "started" if claim == "down" else "resumed"
+    for event in _events(index, kind, node, start + 1e-3, end - TOLERANCE_S):
+        t = float(event["t"])
+        if claim == "down":
+            # Tolerate a supervisor's respawn that the agent immediately killed and reported as down.
+            if not _first_event(index, "down", node, t, t + TOLERANCE_S):
+                return event
+        elif index.line.status(t, node) != "down":
+            return event
+    return None
 
 
 def _verify_heal(

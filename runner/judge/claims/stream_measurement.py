@@ -9,6 +9,7 @@ from math import inf
 from typing import Any, ClassVar
 
 from faults.conditions.cuts import LinkCut
+from faults.model import LinkCondition
 from runner.judge.claims.measurement import (
     BEFORE_END_S,
     OPEN_PHASE_SAMPLE_S,
@@ -18,12 +19,16 @@ from runner.judge.claims.measurement import (
     Schedule,
 )
 from runner.judge.claims.nat_traffic import NatTraffic
+from runner.judge.claims.packet_stats import max_transit_s
 from runner.judge.claims.partition_traffic import PartitionTraffic, sample_times
+from runner.plan.changes import model_at
 from runner.records.events.evidence import NatCheckEvent, StreamsEvent
 from runner.records.events.writing import emit
 
 LATE_SAMPLE_S = 0.4
 """The delay before each of the two samples of a cut that ended before it was fully sampled."""
+DRAIN_MARGIN_S = 0.2
+"""The time that applying or removing a link's rules may take."""
 
 
 @dataclass
@@ -33,6 +38,8 @@ class _Cut:
     occurrence: str
     state: Mapping[str, Any]
     needs_nat_check: bool
+    drained_s: float = 0.0
+    """The timeline time by which the packets that were sent before the cut have arrived."""
     has_late_samples: bool = False
 
 
@@ -60,8 +67,8 @@ class StreamMeasurement(Measurement):
         for occurrence in () if phase.healed else phase.present:
             if state := phase.state_of(occurrence).get(self.of):
                 active.add(key := (occurrence.name, repr(state)))
-                cut = self._cuts[key] = self._cuts.get(key) or self._register(occurrence.name, state)
-                if phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
+                cut = self._cuts[key] = self._cuts.get(key) or self._register(occurrence.name, state, phase)
+                if phase.length_s > max(SETTLE_S, cut.drained_s - phase.now_s) + SETTLE_S + BEFORE_END_S:
                     for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
                         self._plan(cut, phase, end_s)
         for key, cut in self._cuts.items():
@@ -70,16 +77,16 @@ class StreamMeasurement(Measurement):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
 
-    def _register(self, occurrence: str, state: Mapping[str, Any]) -> _Cut:
+    def _register(self, occurrence: str, state: Mapping[str, Any], phase: Phase) -> _Cut:
         """Journal that a new cut across hosts is unverified until its NAT check is done."""
-        cut = _Cut(occurrence, state, needs_nat_check=self._run.fleet.several)
+        cut = _Cut(occurrence, state, self._run.fleet.several, _drained_s(phase))
         if cut.needs_nat_check:
             emit(self._run.write, NatCheckEvent, trial=occurrence, done=False)
         return cut
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
         """Schedule a series of connection samples, from the start of the phase until ``end_s``."""
-        times = sample_times(phase.now_s + SETTLE_S, end_s)
+        times = sample_times(min(max(phase.now_s + SETTLE_S, cut.drained_s), end_s - SETTLE_S), end_s)
         phase_end = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
         sample = partial(self._sample, cut, PartitionTraffic(), nat, phase_end)
@@ -148,6 +155,13 @@ class StreamMeasurement(Measurement):
 
     def _is_forgotten(self, cut: _Cut) -> bool:
         return self._cuts.get((cut.occurrence, repr(cut.state))) is not cut
+
+
+def _drained_s(phase: Phase) -> float:
+    """Return when slow links have delivered the packets that were sent before the phase began."""
+    _, conditions = model_at(phase.plan, phase.change.at_s - DRAIN_MARGIN_S).on_links(LinkCondition)
+    transit_s = max((max_transit_s(link.describe()) for link in conditions.values()), default=0.0)
+    return phase.now_s + transit_s + DRAIN_MARGIN_S
 
 
 def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:

@@ -1,7 +1,12 @@
 """Verification of fault injection and healing, with confirming, contradicting and missing evidence."""
 
+from dataclasses import replace
+
 import pytest
 
+from runner.judge import fault_verification
+from runner.judge.claims.claim import claims
+from runner.judge.claims.result import ClaimResult
 from runner.judge.judge import judge
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, names, scenario
@@ -302,6 +307,23 @@ def test_supervisor_restart_of_a_killed_node_disproves_the_kill():
     )
     assert found.effective is False
     assert "n1 was started again (supervisor) at 8.00 s while 'crash' should have been active" in found.reason
+
+
+@pytest.mark.parametrize(("kills", "effective"), [([13.01], False), ([13.01, 16.01], True)])
+def test_every_respawn_during_a_kill_must_be_killed_again(kills, effective):
+    journal = healthy_journal().kill(10, 20, ["n1"])
+    for t in (13.0, 16.0):
+        journal.add("started", t, node="n1", pid=9, why="supervisor")
+    for t in kills:
+        journal.add("down", t, node="n1", gone=[9])
+    assert fault(journal, "crash")[0].effective is effective
+
+
+def test_a_claim_that_fails_without_evidence_disproves_the_fault(monkeypatch):
+    failing = replace(claims()["down"], prove=lambda *_: ClaimResult(False, True))
+    monkeypatch.setattr(fault_verification, "claims", lambda: {**claims(), "down": failing})
+    found, verdict = fault(healthy_journal().kill(10, 20, ["n1"]), "crash")
+    assert (found.effective, verdict.exit_code) == (False, 3)
 
 
 def test_a_node_that_is_not_started_again_is_not_healed():

@@ -163,3 +163,9 @@ def test_two_presets_cannot_report_different_chains_of_one_node(observe, valid):
 def test_a_stored_run_with_two_chain_presets_still_opens():
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ["beacon", "geth"]}
     assert load({"seatrial": 1, "network": network, "resolved": {"file": "old.yaml"}}).problems == []
+
+
+def test_an_interval_in_seconds_replaces_a_presets_interval_in_protocol_units(preset, tmp_path):
+    (tmp_path / "unheard.yaml").write_text(PRESET.replace("every: 2s", "every: 1 slot"))
+    changed = asks("{use: unheard, every: 3s}\n  units: {slot: 6s}")
+    assert [query.every.seconds() for query in changed] == [3, 3]
