@@ -70,13 +70,24 @@ def random_history(seed: int) -> list[Operation]:
     return history
 
 
-def without_unobserved_writes(history: Sequence[Operation]) -> list[Operation]:
-    """Drop the indefinite writes whose value no operation read or expected. They may never have happened.
+def with_definite_writes(history: Sequence[Operation]) -> list[Operation]:
+    """Resolve the indefinite writes, in whose number Porcupine's search is exponential.
 
-    Porcupine's search is exponential in the number of indefinite writes, and a partition causes hundreds.
+    Each value is written once. A write whose value was observed took effect before its first observer ended,
+    and any other indefinite write may never have happened.
     """
-    observed = {one.value if one.kind == "read" else one.expected for one in history}
-    return [one for one in history if one.outcome != "unknown" or one.value in observed]
+    indefinite = {(op.key, op.value): op for op in history if op.outcome == "unknown" and op.kind != "read"}
+    observed_by = {}
+    for observer in sorted((op for op in history if op.outcome == "ok"), key=lambda op: op.end):
+        source = observer.key, observer.value if observer.kind == "read" else observer.expected
+        while source in indefinite and source not in observed_by:
+            observed_by[source] = observer.end
+            source = observer.key, indefinite[source].expected
+    resolved = [
+        indefinite[source]._replace(outcome="ok", end=max(end, indefinite[source].start))
+        for source, end in observed_by.items()
+    ]
+    return [*(op for op in history if op.outcome != "unknown"), *resolved]
 
 
 def porcupine(histories: Iterable[Sequence[Operation]]) -> list[tuple[str, float]]:

@@ -4,7 +4,7 @@ import pytest
 
 from runner.judge.judge import index_of
 from runner.records.journal import Reader
-from tests.builders.register_histories import porcupine, without_unobserved_writes
+from tests.builders.register_histories import porcupine, with_definite_writes
 from tests.networks.conftest import needs
 from tests.system.conftest import ROOT
 
@@ -40,8 +40,8 @@ def check(live, code):
     assert ended.code == code, str(ended)
     [load] = index_of(Reader(live.directory / "journal.jsonl"))[0].loads.values()
     assert bool(load.register.anomalies) == bool(code)
-    [(result, _)] = porcupine([without_unobserved_writes(load.register.operations)])
-    assert result != ("Ok" if code else "Illegal")  # it can still time out on a busy machine
+    [(result, _)] = porcupine([with_definite_writes(load.register.operations)])
+    assert result == ("Illegal" if code else "Ok")
 
 
 @needs("etcd")

@@ -243,3 +243,14 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
                 other_service["depends_on"][own_key] = other_service["depends_on"].pop(key)
     declared = {**model.get("volumes", {}), **{name: {"external": True} for name in volumes.values()}}
     return {**model, "services": services, "volumes": declared}
+
+
+def with_services(model: Model, sources: Mapping[str, Model]) -> Model:
+    """Return a model that also has each named service, and the volumes, of that service's source model."""
+    services = {service: source["services"][service] for service, source in sources.items()}
+    volumes = {
+        name: volume
+        for source in (model, *sources.values())
+        for name, volume in source.get("volumes", {}).items()
+    }
+    return {**model, "services": model["services"] | services, "volumes": volumes}

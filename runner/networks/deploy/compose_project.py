@@ -15,7 +15,7 @@ from runner.networks.base import Meanwhile, NetworkError, nothing
 from runner.networks.deploy import compose_model
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
 from runner.networks.deploy.compose_exits import ExitRecorder, ProjectEvents, stop_of
-from runner.networks.deploy.compose_model import Model, service_of
+from runner.networks.deploy.compose_model import Model, service_of, with_services
 from runner.networks.deploy.compose_storage import ComposeStorage
 from runner.networks.deploy.tools import ToolResult, last_line
 from runner.networks.docker.discovery import node_name
@@ -146,31 +146,26 @@ class ComposeProject:
             if container.state == "running"
             and self._model["services"][service_of(container.labels)].get("pre_stop")
         ]
+        if not with_hooks:
+            return
         # A recreated replica is a service of its own, and only in the model from which it was created.
         models = {
             container.labels[SERVICE]: self._replaced.get(container.name, self._model)
             for container in with_hooks
         }
-        services = {service: model["services"][service] for service, model in models.items()}
-        volumes = {
-            name: volume
-            for model in (self._model, *models.values())
-            for name, volume in model.get("volumes", {}).items()
-        }
-        merged = {**self._model, "services": self._model["services"] | services, "volumes": volumes}
         output = ""
         try:
-            if with_hooks:
-                result = self._run(merged, ("stop", "--timeout=0", *services), meanwhile)
-                output = result.out + result.err
-                result.checked("its pre_stop hook or 'docker compose stop'")
+            result = self._run(
+                with_services(self._model, models), ("stop", "--timeout=0", *models), meanwhile
+            )
+            output = result.out + result.err
+            result.checked("its pre_stop hook or 'docker compose stop'")
         except NetworkError as error:
             running_ids = {container.id for container in self.containers() if container.state == "running"}
-            blamed = [container for container in with_hooks if f"{container.name} Error" in output]
-            for container in (
-                blamed or [container for container in with_hooks if container.id in running_ids] or with_hooks
-            ):
-                may_retry = self._backend.is_abandoned()
+            named = [container for container in with_hooks if f"{container.name} Error" in output]
+            still_running = [container for container in with_hooks if container.id in running_ids]
+            may_retry = self._backend.is_abandoned()
+            for container in named or still_running or with_hooks:
                 self._backend.ledger.failed(
                     stop_of(container), code=None, text=str(error), may_retry=may_retry
                 )

@@ -112,6 +112,13 @@ def test_helm_log_omits_release_notes_and_redacts_secrets(tmp_path):
     assert (tmp_path / "log").read_text() == "*** ***"
 
 
+def test_a_secret_that_is_part_of_an_image_is_masked_outside_that_image():
+    errors = ToolErrors()
+    errors.hide({"password": "postgres"})
+    errors.hide_secrets([{"kind": "Pod", "spec": {"containers": [{"name": "db", "image": "postgres:17"}]}}])
+    assert errors.masked("postgres:17: bad password postgres") == "postgres:17: bad password ***"
+
+
 def test_a_release_in_a_foreign_namespace_is_not_uninstalled():
     cluster = SimpleNamespace(
         find=lambda *_: {"metadata": {}}, list=lambda *_: pytest.fail("it was searched")

@@ -7,7 +7,7 @@ import pytest
 
 from runner.workload.linearizability import anomalies, needless_rejection
 from runner.workload.operations import Operation
-from tests.builders.register_histories import correct_history, porcupine, random_history
+from tests.builders.register_histories import correct_history, porcupine, random_history, with_definite_writes
 from tests.networks.conftest import needs
 
 
@@ -81,6 +81,7 @@ def test_porcupine_agrees(seeds):
         s for s, own, other in zip(seeds, found, reference, strict=True) if bool(own) != (other != "Ok")
     ]
     assert differing == []
+    assert [result for result, _ in porcupine(map(with_definite_writes, histories))] == reference
     assert set(reference) == {"Ok", "Illegal"}
     assert 0.25 < reference.count("Ok") / len(seeds) < 0.75
     shown = [on_their_own(one.operations) for own in found for one in own if one.kind != "unwritten"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -42,11 +43,13 @@ class ToolErrors:
                     self.hide(base64.b64decode(encoded).decode())
 
     def masked(self, text: str) -> str:
-        """Return a text without the hidden values."""
-        for value in sorted(self._values, key=len, reverse=True):
-            if value in text and not any(value in name for name in self._public):
-                text = text.replace(value, MASK)
-        return text
+        """Return a text without the hidden values, except where one is part of a name or an image."""
+        quoted = {value for value in self._values if value in text}
+        if not quoted:
+            return text
+        kept = {name for name in self._public if any(value in name for value in quoted)}
+        pattern = "|".join(map(re.escape, sorted(quoted | kept, key=len, reverse=True)))
+        return re.sub(pattern, lambda match: match[0] if match[0] in kept else MASK, text)
 
     def checked(self, action: str, result: ToolResult, log: Path | None = None) -> str:
         """Append a tool's stderr to ``log``, and return its stdout. Raises Missing if the tool failed."""
