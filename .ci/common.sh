@@ -1,6 +1,7 @@
 # Set-up and stages shared by .ci/run and .ci/full. Needs root on Debian, Python 3.11, Go and micromamba.
 set -euo pipefail
 unset PYTHONDONTWRITEBYTECODE  # tests start thousands of Python processes, and each would compile its modules again
+export PIP_COMPILE=0  # most installed modules are never imported
 export DEBIAN_FRONTEND=noninteractive
 
 scratch=$(mktemp -d)

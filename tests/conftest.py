@@ -16,18 +16,18 @@ from tests.cluster.fixture import cluster, lone_cluster, running_cluster  # noqa
 settings.register_profile("any machine", deadline=None)  # how long an example takes is no assertion
 settings.load_profile("any machine")
 
-ROOMS_OF_LONG_TESTS = frozenset(
+LONG_FOLDERS = frozenset(
     ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]
 )
-"""They start real processes, kernels and networks, and wait for them."""
+"""Folders whose tests start real processes, kernels and networks, and wait for them."""
 
 LIVE_FOLDERS = frozenset(["browser", "emulated", "uml"])
 
 HERE = Path(__file__).parent
 RECURSION_LIMIT = sys.getrecursionlimit()
 
-WITNESSES = {"nft": "nftables", "ip": "iproute2", "tc": "iproute2", "nsenter": "util-linux"}
-"""Programs that look at the kernel from outside → Debian's package. Only tests need them."""
+PROBE_TOOLS = {"nft": "nftables", "ip": "iproute2", "tc": "iproute2", "nsenter": "util-linux"}
+"""Programs with which tests inspect the kernel → their Debian package."""
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -54,6 +54,15 @@ def pytest_configure(config: pytest.Config) -> None:
         config.option.markexpr = "not long"
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Save the quick tests from importing the files that have none of them."""
+    if config.option.markexpr != "not long" or not collection_path.match("test_*.py"):
+        return None
+    path = collection_path.relative_to(HERE)
+    is_long = path.parts[0] in LONG_FOLDERS and "mark.quick" not in collection_path.read_text()
+    return True if is_long or str(path) in selection.SLOW_FILES else None
+
+
 def pytest_collection_finish() -> None:
     """Restore the recursion limit. Importing ``eth_account`` raises it until deep input crashes Python."""
     sys.setrecursionlimit(RECURSION_LIMIT)
@@ -65,10 +74,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     full_only = selection.matcher(selection.FULL_ONLY)
     runs_shipped = selection.matcher(shipped.by_scenario().values())
     for item in items:
-        room = item.path.relative_to(HERE).parts[0]
-        if room in ROOMS_OF_LONG_TESTS and not item.get_closest_marker("quick"):
+        path = item.path.relative_to(HERE)
+        is_long = path.parts[0] in LONG_FOLDERS and not item.get_closest_marker("quick")
+        if is_long or str(path) in selection.SLOW_FILES:
             item.add_marker("long")
-        if room in LIVE_FOLDERS:
+        if path.parts[0] in LIVE_FOLDERS:
             item.add_marker("live")
         if full_only.match(item.nodeid):
             item.add_marker("full")
@@ -91,7 +101,7 @@ def pytest_runtest_makereport(
     if program is not None:
         path, line, _ = item.location
         report.outcome = "skipped"
-        report.longrepr = (path, line or 0, f"{program} is missing (Debian: {WITNESSES[program]})")
+        report.longrepr = (path, line or 0, f"{program} is missing (Debian: {PROBE_TOOLS[program]})")
     return report
 
 
@@ -102,4 +112,4 @@ def _missing_tool(error: BaseException) -> str | None:
     if not re.search(r"No such file|not found|exec of|status 127", text):
         return None
     words = set(re.findall(r"\w+", text))
-    return next((p for p in WITNESSES if p in words and shutil.which(p) is None), None)
+    return next((p for p in PROBE_TOOLS if p in words and shutil.which(p) is None), None)

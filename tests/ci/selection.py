@@ -1,6 +1,7 @@
-"""Tests that only ``.ci/full`` runs. They get the marker ``full``; every other test runs in ``.ci/run``.
+"""Which tests are not quick (the marker ``long``), and which of those only ``.ci/full`` runs (``full``).
 
-Never list a regression test for a wrong verdict, or the last whole trial of a driver or a shipped network.
+Never add to ``FULL_ONLY`` a regression test for a wrong verdict, or the last whole trial of a driver or a
+shipped network.
 """
 
 import re
@@ -17,10 +18,44 @@ def starting(file: str, prefixes: str) -> list[str]:
     return [f"{file}::test_{prefix}" for prefix in prefixes.split()]
 
 
+def files(folder: str, names: str) -> list[str]:
+    """Return the paths of a folder's test files; ``names`` lack ``test_`` and ``.py``."""
+    return [f"{folder}/test_{name}.py" for name in names.split()]
+
+
 def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
     """Compile prefixes of test IDs below ``tests/``. Only ``*`` is special."""
     return re.compile("|".join("tests/" + re.escape(one).replace(r"\*", ".*") for one in patterns))
 
+
+SLOW_FILES = (
+    *files("ci", "policy"),
+    *files("faults", "fault_algebra network_model"),
+    *files("released", "campaigns released"),
+    *files("runner/campaigns", "crash_and_resume explore scheduler trial_identity"),
+    *files("runner/campaigns/attestation", "verification"),
+    *files("runner/campaigns/gate", "commands coverage"),
+    *files("runner/chaostoolkit", "activities chaostoolkit_extension chaostoolkit_import"),
+    *files(
+        "runner/cli", "doctor export_targets gate_in_cluster heal init_examples interactive_commands main run"
+    ),
+    *files("runner/devnet", "bugs frames mempool node simulation"),
+    *files("runner/engine", "activity_process early_end"),
+    *files(
+        "runner/judge",
+        "blind_spots host_stalls irregular_chains layers live_check proposals startup_grace windows",
+    ),
+    *files("runner/networks", "deploy_helm inventory_consul"),
+    *files("runner/networks/agents", "deployment"),
+    *files("runner/plan", "times"),
+    *files("runner/predicates", "chain_history fork_detection linearizable probe workload"),
+    *files("runner/records", "journal"),
+    *files("runner/reports", "html_report"),
+    *files("runner/scenario", "json_schema yaml_parser"),
+    *files("runner/workload", "linearizability"),
+    *files("truth", "truth"),
+)
+"""Files that need no live network, but too much CPU time for the quick tests. ``.ci/run`` runs them."""
 
 FULL_ONLY = (
     # Further scenarios of networks that have a whole trial in .ci/run.
@@ -55,7 +90,6 @@ FULL_ONLY = (
     "docker/test_start_up_crashes.py",
     "cluster/test_deploy.py::test_no_secret_is_uploaded",
     "cluster/test_scenarios.py::test_heal_of_one_dead_run",
-    "system/test_heal_one_run.py::*[ssh]",
     *variants("system/test_systemd.py::test_a_unit_that_crashes*", "never"),
     "system/test_supervised.py::test_a_start_that_fails*[kill-starts]",
     "system/test_supervised.py::test_a_start_that_fails*[restart-crashes once]",
@@ -176,6 +210,30 @@ FULL_ONLY = (
     ),
     "system/test_ssh_host_failures.py::test_heal_restores",
     *starting("system/test_unprivileged_user.py", "custom_node activities checkout"),
+    # Planted bugs that tests/runner/devnet also catches in simulation.
+    *variants(
+        "system/test_devnet_bugs.py::test_known_bug_is_caught*",
+        "accepts-before-storing backs-off-too-far bans-for-ever corrupts-its-state keeps-skewed-clock "
+        "loses-its-disk never-syncs refuses-newer stalls-when-paused trusts-the-boot-node",
+    ),
+    "system/test_devnet_bugs.py::test_custom_bug",
+    # Long trials of conveniences and of further transports, which decide no verdict of their own.
+    *variants("chaos/test_chaos.py::*", "attach-agent attach-clock attach-disk attach-runner"),
+    *variants("conformance/test_over_ssh.py::test_heal_removes*", "Greeted Strict Csh Behind"),
+    "cluster/test_deploy.py::test_one_trial_records",
+    "networks/test_litecoin.py::test_long_partition",
+    "system/test_attach.py::test_attached_network_is_restored",
+    "system/test_chaostoolkit_activities.py::test_third_party",
+    "system/test_compose_starts.py::test_configs_secrets",
+    "system/test_explore.py::test_a_failed_recovery",
+    "system/test_gate.py::test_interrupted_gate",
+    "system/test_heal_one_run.py",
+    "system/test_link_dns_and_resource_faults.py::test_link_dns_and_reset",
+    "system/test_notebook.py",
+    "system/test_python_api.py::test_the_documented_examples",
+    "system/test_sweep.py::test_sweep_runs",
+    "system/test_unprivileged_user.py::test_first_scenario",
+    "system/test_watch.py",
     # CPU emulation, guided fuzzing, large third-party servers and benchmarks.
     "emulated/",
     "fuzz/test_fuzz.py::test_coverage_guided_fuzzing_finds_no_failure",

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.ci.selection import FULL_ONLY, matcher
+from tests.ci.selection import FULL_ONLY, SLOW_FILES, matcher
 from tests.ci.shipped import SCENARIOS, by_scenario
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]  # collecting all tests is slow on a busy machine
@@ -43,8 +43,8 @@ def test_a_new_scenario_without_a_test_is_noticed(collected, tmp_path):
     assert len(unmatched(by_scenario(tmp_path).values(), collected)) == 1
 
 
-def test_the_full_only_list_has_no_stale_entry(collected):
-    assert unmatched(FULL_ONLY, collected) == []
+def test_the_lists_have_no_stale_entry(collected):
+    assert unmatched([*FULL_ONLY, *SLOW_FILES], collected) == []
 
 
 def test_every_run_covers_each_driver_and_network(collected):

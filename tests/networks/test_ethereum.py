@@ -17,7 +17,6 @@ from runner.plan import planner
 from runner.scenario import load
 from tests.system.conftest import ROOT
 
-pytestmark = pytest.mark.quick
 EXAMPLE = ROOT / "scenarios" / "ethereum"
 KEYS = runpy.run_path(str(EXAMPLE / "keys.py"))
 STEADY_AT_S = 140

@@ -25,6 +25,7 @@ SYMPTOMS = {
     "etcd-lease-revoked": ("etcd-3.4.23", "is missing at n1, n2, n3"),
     "etcd-no-fsync": ("etcd-3.5.16", "is missing|does not respond|exited"),
     "etcd-rejoin": ("etcd-3.4.23", "became leader"),
+    "etcd-removal-status": ("etcd-3.7.5", "failed to find local ID in cluster members"),
     "geth-clique-deadlock": ("geth", "head differs.*did not rise"),
     "litecoin-settings": ("litecoind", "l3"),
     "nats-blackout": ("nats-server-2.10.22", "is missing at s1, s2, s3"),
@@ -66,7 +67,7 @@ def run(trial, name, program, *options):
 
 
 @pytest.mark.parametrize("name", SYMPTOMS)
-def test_reproduces(trial, name):
+def test_scenario_reproduces_its_symptom(trial, name):
     program, symptom = SYMPTOMS[name]
     for _ in range(ATTEMPTS):
         ended, logs = run(trial, name, program)

@@ -9,7 +9,6 @@ import pytest
 
 from runner.cli.main import main
 
-pytestmark = pytest.mark.quick
 RUNS = Path(__file__).parent / "runs.tar.xz"
 
 

@@ -41,7 +41,6 @@ def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
     assert again.verdict["trials"] == ended.verdict["trials"]
 
 
-@pytest.mark.quick
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -61,7 +60,6 @@ def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, words, 
     assert not (tmp_path / "runs").exists()
 
 
-@pytest.mark.quick
 def test_resuming_a_sweep_rejects_new_settings_and_requires_sweep_json(tmp_path):
     ended = seatrial("sweep", str(tmp_path), "--sweep", "lasting=9s")
     assert (ended.code, "keeps its original settings" in ended.err) == (2, True), str(ended)
