@@ -32,7 +32,7 @@ class Availability(NamedTuple):
 
     def outage_durations(self) -> list[str]:
         """Return durations that show a missed limit, and that leave time for other faults."""
-        return [f"{times * ceil(self.within_s + MARGIN_S)}s" for times in (1, 2)]
+        return [f"{multiple * ceil(self.within_s + MARGIN_S)}s" for multiple in (1, 2)]
 
 
 def availability_of(scenario: Scenario) -> Availability | None:
@@ -41,22 +41,25 @@ def availability_of(scenario: Scenario) -> Availability | None:
     Only a network that declares its ``quorum`` promises to work without the other nodes.
     """
     units = scenario.network.units
-    named = [
+    predicates = [
         (e, part.predicate) for e in scenario.expect for part in conjuncts(e.that) if isinstance(part, Named)
     ]
-    for expectation, one in sorted(named, key=lambda pair: pair[0].phase != "always"):
-        if isinstance(one, Available):
-            return Availability(one.within.seconds(units), one.fact, expectation.phase == "always")
+    # An 'always' expectation takes precedence.
+    for expectation, predicate in sorted(predicates, key=lambda pair: pair[0].phase != "always"):
+        if isinstance(predicate, Available):
+            return Availability(
+                predicate.within.seconds(units), predicate.fact, expectation.phase == "always"
+            )
     deadlines = [within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after"]
     if not deadlines or "quorum" not in scenario.resolved["network"]:
         return None
     if any(has_selector(load.to) for load in scenario.workload):
         return None
-    rising = [
+    progress_deadlines = [
         (within_and_hold(e, units)[0], p.fact)
-        for e, p in named
+        for e, p in predicates
         if e.phase == "after" and isinstance(p, Progress)
     ]
-    if rising:  # a fact such as 'finalized' may rise rarely
-        return Availability(*min(rising))
+    if progress_deadlines:  # a fact such as 'finalized' may rise rarely
+        return Availability(*min(progress_deadlines))
     return Availability(min(LONGEST_ELECTION_S, max(deadlines))) if scenario.workload else None

@@ -23,19 +23,21 @@ Timeline = Sequence[Mapping[str, Any]]
 def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
     """Build a scenario with this timeline, and with expectations that apply to any faults."""
     document = scenario.resolved
-    general = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
+    expectations = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
     if availability := availability_of(scenario):
-        general += availability.expectations()
+        expectations += availability.expectations()
     return {
         **{k: v for k, v in document.items() if k not in ("timeline", "expect", "abort", "about", RESOLVED)},
         "limits": {**(document.get("limits") or {}), "lose_quorum": True},
         "timeline": list(timeline),
-        "expect": list({json.dumps(e): e for e in general}.values()),
+        # Generalized expectations may be equal, so duplicates are removed.
+        "expect": list({json.dumps(e): e for e in expectations}.values()),
         RESOLVED: {k: v for k, v in document.get(RESOLVED, {}).items() if k != "lines"},
     }
 
 
 def _generalize(expectation: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Make an expectation apply after all faults instead of after a step, and drop its ``despite``."""
     return {k: "faults" if k == "after" else v for k, v in expectation.items() if k != "despite"}
 
 
@@ -65,15 +67,23 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
         "parameters": document[RESOLVED].get("parameters", {}),
         **{key: value for key, value in document[RESOLVED].items() if key == "numbers"},
     }
-    keep = f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
-    return _text(document, seed, [*comment(f"Found by 'seatrial explore': {about}"), *comment(keep)])
+    regression_hint = (
+        f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
+    )
+    return _text(
+        document, seed, [*comment(f"Found by 'seatrial explore': {about}"), *comment(regression_hint)]
+    )
 
 
 def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str:
+    """Format a scenario as YAML below the ``heading`` lines, with the seed and an ``-explored`` name."""
     document = {**document, "name": f"{document['name']}-explored", "seed": seed}
-    first = ("seatrial", "name", "seed", "network", "limits")
-    out = list(heading)
-    for key in (*first, *(k for k in document if k not in (*first, "timeline", "expect", RESOLVED))):
-        out += lines(key, document[key]) if key in document else []
-    out += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
-    return "\n".join([*out, *lines(RESOLVED, document[RESOLVED])]) + "\n"
+    leading_keys = ("seatrial", "name", "seed", "network", "limits")
+    output_lines = list(heading)
+    for key in (
+        *leading_keys,
+        *(k for k in document if k not in (*leading_keys, "timeline", "expect", RESOLVED)),
+    ):
+        output_lines += lines(key, document[key]) if key in document else []
+    output_lines += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
+    return "\n".join([*output_lines, *lines(RESOLVED, document[RESOLVED])]) + "\n"

@@ -71,16 +71,21 @@ def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] =
 
     All outages of a healthy quorum look alike, so they are told apart by the kinds of the active ``faults``.
     """
-    first = violation.causes[0]
-    output = re.sub(r"\w*\d\w*", "#", first.output)
-    at_s = violation.failed_s if first.condition == Available.name else None
+    cause = violation.causes[0]
+    output = re.sub(r"\w*\d\w*", "#", cause.output)
+    at_s = violation.failed_s if cause.condition == Available.name else None
     kinds = sorted({fault.kind for fault in faults if at_s is not None and _is_active(fault, at_s)})
-    return repr((violation.phase, replace(first, height=None, key="", output=output), *kinds))
+    return repr((violation.phase, replace(cause, height=None, key="", output=output), *kinds))
 
 
 def _is_active(fault: FaultVerdict, at_s: float) -> bool:
-    started = (one for one in fault.intervals if one.started_s is not None and one.started_s <= at_s)
-    return any(one.ended_s is None or at_s <= one.ended_s for one in started)
+    """Return whether one of the fault's intervals contains the time ``at_s``."""
+    started = (
+        interval
+        for interval in fault.intervals
+        if interval.started_s is not None and interval.started_s <= at_s
+    )
+    return any(interval.ended_s is None or at_s <= interval.ended_s for interval in started)
 
 
 @dataclass

@@ -17,7 +17,7 @@ def hazards(timeline: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 
 def hazardous_defaults(space: SearchSpace, labels: Collection[str]) -> set[int]:
     """Return the default templates that have one of these labels."""
-    return {n for n in space.defaults if _hazard(space.templates[n]) in labels}
+    return {template for template in space.defaults if _hazard(space.templates[template]) in labels}
 
 
 def cuts_power(step: Mapping[str, Any]) -> bool:
@@ -28,7 +28,7 @@ def cuts_power(step: Mapping[str, Any]) -> bool:
 
 def power_loss_defaults(space: SearchSpace) -> set[int]:
     """Return the default templates that discard unsynced writes."""
-    return {n for n in space.defaults if cuts_power(space.templates[n])}
+    return {template for template in space.defaults if cuts_power(space.templates[template])}
 
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
@@ -40,6 +40,7 @@ def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
 
 
 def _hazard(step: Mapping[str, Any]) -> str:
+    """Return the label of a step that exceeds the usual fault model, or "" for any other step."""
     kind = kind_of(step)
     fields = step[kind] if isinstance(step.get(kind), Mapping) else {}
     if fields.get("wipe", kind == "churn"):

@@ -85,69 +85,84 @@ def _election_s(scenario: Scenario) -> float | None:
 
 
 def _step_problem(
-    template: Mapping[str, Any], scenario: Scenario, others: Sequence[Mapping[str, Any]]
+    template: Mapping[str, Any], scenario: Scenario, named_steps: Sequence[Mapping[str, Any]]
 ) -> str:
     """Return why a step, or one of its options, can never be planned; "" if all can.
 
     ``others`` are named steps, to which it may refer.
     """
 
-    def written(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
+    def concrete_step(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
         return {"at": "0s", **SearchSpace([step]).written(GeneratedStep(0, tuple(picks), 0))}
 
-    def problem(picks: Sequence[int]) -> str:
-        step = written(template, picks)
-        beside = [written(o, [0] * len(list(choices_in(o)))) for o in others if str(o["name"]) in str(step)]
+    def planning_problem(picks: Sequence[int]) -> str:
+        step = concrete_step(template, picks)
+        referenced_steps = [
+            concrete_step(other, [0] * len(list(choices_in(other))))
+            for other in named_steps
+            if str(other["name"]) in str(step)
+        ]
         if step.get("for") == "rest":  # 'after: faults' needs a fault that ends
             step["for"] = "1h"
         reasons = (
-            plan_timeline(scenario, [*more, step], seed)[1] for more in ([], beside) for seed in range(3)
+            plan_timeline(scenario, [*extra_steps, step], seed)[1]
+            for extra_steps in ([], referenced_steps)
+            for seed in range(3)
         )
-        return why if (why := next(reasons)) and all(reasons) else ""
+        return first_reason if (first_reason := next(reasons)) and all(reasons) else ""
 
-    ranges = [range(len(options)) for options in choices_in(template)]
-    fixed = [[*ranges[:n], [option], *ranges[n + 1 :]] for n, some in enumerate(ranges) for option in some]
-    for variants in fixed or [[]]:
-        problems = map(problem, islice(product(*variants), MAX_VARIANTS))
-        if (first := next(problems)) and all(problems):
-            return first
+    option_ranges = [range(len(options)) for options in choices_in(template)]
+    # For each option of each choice: fix that option, and let the other choices vary.
+    ranges_per_option = [
+        [*option_ranges[:n], [option], *option_ranges[n + 1 :]]
+        for n, indices in enumerate(option_ranges)
+        for option in indices
+    ]
+    for variants in ranges_per_option or [[]]:
+        problems = map(planning_problem, islice(product(*variants), MAX_VARIANTS))
+        if (first_problem := next(problems)) and all(problems):
+            return first_problem
     return ""
 
 
 def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, Any]]:
     """Read a file of steps, and check them against ``scenario`` if given. Raises SetupError."""
     try:
-        read = text.read(input_files.read_bytes(file, text.MAX_BYTES), str(file))
+        parsed = text.read(input_files.read_bytes(file, text.MAX_BYTES), str(file))
     except OSError as error:
         raise SetupError(f"{file}: cannot be read: {error.strerror}") from error
-    if read.problems:
-        raise SetupError("\n".join(map(str, read.problems)))
-    if not isinstance(read.data, list) or not read.data or not all(isinstance(s, dict) for s in read.data):
+    if parsed.problems:
+        raise SetupError("\n".join(map(str, parsed.problems)))
+    if (
+        not isinstance(parsed.data, list)
+        or not parsed.data
+        or not all(isinstance(s, dict) for s in parsed.data)
+    ):
         raise SetupError(f"{file}: a list of steps is expected, such as '- {{for: 5s, kill: {{pick: 1}}}}'")
     problems = []
-    for index, step in enumerate(read.data):
-        named = [
+    for index, step in enumerate(parsed.data):
+        named_steps = [
             other
-            for other in read.data
+            for other in parsed.data
             if "name" in other and other is not step and not has_empty_choice(other)
         ]
-        why = "'any' is empty: list at least one value" if has_empty_choice(step) else ""
-        if why := why or (_step_problem(step, scenario, named) if scenario else ""):
-            problems.append(f"{file}:{read.where((index,)).line}: {why}")
+        problem = "'any' is empty: list at least one value" if has_empty_choice(step) else ""
+        if problem := problem or (_step_problem(step, scenario, named_steps) if scenario else ""):
+            problems.append(f"{file}:{parsed.where((index,)).line}: {problem}")
     if problems:
         raise SetupError("\n".join(problems))
-    return read.data
+    return parsed.data
 
 
 def parse_reset(command: str) -> Reset | None:
     """Parse the ``--reset`` command. Raises SetupError if it cannot be run."""
     try:
-        words = tuple(shlex.split(command))
+        argv = tuple(shlex.split(command))
     except ValueError as error:
         raise SetupError(f"--reset: {error}: {command}") from error
-    if not words:
+    if not argv:
         return None
-    reset = Reset(words)
-    if why := network_reset.missing(reset, "."):
-        raise SetupError(f"--reset: {why}")
+    reset = Reset(argv)
+    if problem := network_reset.missing(reset, "."):
+        raise SetupError(f"--reset: {problem}")
     return reset

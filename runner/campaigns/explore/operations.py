@@ -19,18 +19,18 @@ def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, A
     forbidden = () if allow_exec else needing_exec(scenario)
     for name in _leading(scenario):
         if name not in forbidden:
-            written = scenario.resolved["network"]["operations"][name]
-            targets = {key: value for key, value in written.items() if key in Targets.model_fields}
-            lasting = {"for": {ANY: list(DURATIONS)}} if operations[name].undo else {}
-            steps.append({**lasting, "request": {"operation": name, "pick": 1, **targets}})
+            definition = scenario.resolved["network"]["operations"][name]
+            targets = {key: value for key, value in definition.items() if key in Targets.model_fields}
+            duration = {"for": {ANY: list(DURATIONS)}} if operations[name].undo else {}
+            steps.append({**duration, "request": {"operation": name, "pick": 1, **targets}})
     return steps
 
 
 def needing_exec(scenario: Scenario) -> list[str]:
     """Return the operations that run a command, or whose ``undo`` does."""
     operations = scenario.network.operations
-    commands = {name for name, one in operations.items() if one.command}
-    return [name for name in _leading(scenario) if commands & {name, operations[name].undo}]
+    command_operations = {name for name, operation in operations.items() if operation.command}
+    return [name for name in _leading(scenario) if command_operations & {name, operations[name].undo}]
 
 
 def membership_changes(scenario: Scenario) -> list[Request]:
@@ -40,7 +40,7 @@ def membership_changes(scenario: Scenario) -> list[Request]:
 
 
 def _leading(scenario: Scenario) -> list[str]:
-    """Return the operations that have an ``undo`` of their own, or are not another's."""
+    """Return the names of the operations, except those that only undo another operation."""
     operations = scenario.network.operations
-    undos = {one.undo for one in operations.values()}
-    return [name for name, one in operations.items() if one.undo or name not in undos]
+    undos = {operation.undo for operation in operations.values()}
+    return [name for name, operation in operations.items() if operation.undo or name not in undos]

@@ -69,7 +69,7 @@ class Pace:
         return min(MAX_SCALE, 1 << ceil(log2(slowest_s / suited_s)))
 
     def scaled(self, steps: Schedule, space: SearchSpace) -> Schedule:
-        """Stretch one round. Requested faults keep their durations."""
+        """Stretch a round's times to the network's pace, unless it has a fault that the user requested."""
         if any(step.template not in space.defaults for step in steps):
             return steps
         outages = (space.duration_s(step) for step in steps if step.template in space.outages)
@@ -91,31 +91,39 @@ class Pace:
 
 def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]) -> Timings:
     """Time the recoveries and elections in a journal. ``rounds`` has the faults of each of its schedules."""
-    after = [e for e in scenario.expect if e.phase == "after"]
-    watch, found = LiveJudge(replace(scenario, expect=())), Timings([], [])
+    recovery_expectations = [e for e in scenario.expect if e.phase == "after"]
+    judge, timings = LiveJudge(replace(scenario, expect=())), Timings([], [])
     spans = [span for faults in rounds if (span := _span(faults))]
     elections = _Elections([fault for faults in rounds for fault in faults])
     waiting: dict[float, list[LiveRecovery]] = {}
     for event in events:
-        watch.feed(event)
-        zero, now = watch.history.zero, watch.history.snapshot
-        if event["event"] != "sample" or zero is None or now is None:
+        judge.feed(event)
+        origin, snapshot = judge.history.zero, judge.history.snapshot
+        if event["event"] != "sample" or origin is None or snapshot is None:
             continue
-        while spans and zero + spans[0][1] <= now.t:
+        while spans and origin + spans[0][1] <= snapshot.t:
             start, end = spans.pop(0)
-            waiting[end] = [watch.follow_recovery(expectation, start, end) for expectation in after]
-        for end in [end for end, windows in waiting.items() if all(one.has_recovered for one in windows)]:
-            met = max(one.hold.start or one.opens for one in waiting.pop(end))
-            found.recoveries.append((end, max(end, met - zero)))
-        found.elections.extend(elections.feed(now.t - zero, _leaders(now, watch.history.roster)))
-    return found
+            waiting[end] = [
+                judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
+            ]
+        for end in [
+            end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
+        ]:
+            recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
+            timings.recoveries.append((end, max(end, recovered_at - origin)))
+        timings.elections.extend(
+            elections.feed(snapshot.t - origin, _leaders(snapshot, judge.history.roster))
+        )
+    return timings
 
 
-def _leaders(now: Snapshot, roster: Roster) -> set[str]:
+def _leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
     """Return the nodes whose fact ``leader`` is true, or names themselves."""
-    facts = {name: node.facts for name, node in now.nodes.items() if node.answers}
-    named = resolve_node_reference("leader", facts, {node.name: node.address for node in roster.nodes})
-    return {name for name, own in facts.items() if named.get(name, own.get("leader")) is True}
+    facts = {name: node.facts for name, node in snapshot.nodes.items() if node.answers}
+    names_itself = resolve_node_reference("leader", facts, {node.name: node.address for node in roster.nodes})
+    return {
+        name for name, node_facts in facts.items() if names_itself.get(name, node_facts.get("leader")) is True
+    }
 
 
 class _Elections:
@@ -127,22 +135,26 @@ class _Elections:
 
     def feed(self, t: float, leaders: set[str]) -> list[float]:
         """Process the nodes that claim to lead, and return the duration of an election that just ended."""
-        new = leaders - {self._leader}
-        if len(new) != 1:
+        new_leaders = leaders - {self._leader}
+        if len(new_leaders) != 1:
             return []
-        old, self._leader = self._leader, new.pop()
-        begun = [(span, targets) for span, targets in self._faults if span[0] <= t]
-        (start, end), targets = max(begun, default=((0.0, 0.0), ()))
+        old_leader, self._leader = self._leader, new_leaders.pop()
+        started_faults = [(span, targets) for span, targets in self._faults if span[0] <= t]
+        (start, end), targets = max(started_faults, default=((0.0, 0.0), ()))
         # Another fault may have delayed the election. A deposed leader that still claims to lead is not new.
-        is_alone = sum(span[1] > start for span, _ in begun) == 1
-        is_caused = is_alone and t <= end and old in targets and self._leader not in targets
-        if old in leaders and not is_caused:
-            self._leader = old
-        return [t - start] if is_caused else []
+        is_only_fault = sum(span[1] > start for span, _ in started_faults) == 1
+        is_caused_by_fault = (
+            is_only_fault and t <= end and old_leader in targets and self._leader not in targets
+        )
+        if old_leader in leaders and not is_caused_by_fault:
+            self._leader = old_leader
+        return [t - start] if is_caused_by_fault else []
 
 
 def _span(faults: Sequence[FaultVerdict]) -> Span | None:
     """Return the first start and the last end of some faults, or None if one is unknown."""
-    times = [t for fault in faults for one in fault.intervals for t in (one.started_s, one.ended_s)]
-    known = [t for t in times if t is not None]
-    return (min(known), max(known)) if known and len(known) == len(times) else None
+    times = [
+        t for fault in faults for interval in fault.intervals for t in (interval.started_s, interval.ended_s)
+    ]
+    known_times = [t for t in times if t is not None]
+    return (min(known_times), max(known_times)) if known_times and len(known_times) == len(times) else None

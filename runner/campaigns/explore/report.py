@@ -22,7 +22,7 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
         data = read_json(folder / FILE)
         coverage = data["coverage"]
         return {
-            "findings": [_finding(one, folder, report_folder) for one in data["findings"]],
+            "findings": [_finding(finding, folder, report_folder) for finding in data["findings"]],
             "unresolved": list(data.get("unresolved", ())),
             "schedules": coverage["schedules"],
             "skipped": list(coverage["skipped"]),
@@ -38,12 +38,15 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
 
 
 def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> dict[str, Any]:
-    name, broke, tried = (
+    """Convert a finding from ``search.json`` to the fields that the HTML report shows."""
+    name, reproductions, reruns = (
         Path(finding["file"]).name,
         finding["confirmed"]["broke"],
         finding["confirmed"]["tried"],
     )
-    status = f"Reproduced in {broke} of {tried} reruns." if tried else "Not yet shrunk or confirmed."
+    status = (
+        f"Reproduced in {reproductions} of {reruns} reruns." if reruns else "Not yet shrunk or confirmed."
+    )
     if finding["duplicates"]:
         status += f" Other schedules with this symptom: {finding['duplicates']}."
     if hazards := finding["beyond_fault_model"]:

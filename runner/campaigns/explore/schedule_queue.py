@@ -80,18 +80,22 @@ class ScheduleQueue:
 
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
         """Yield the schedules of each trial as rounds, until the budget or the space is exhausted."""
-        size = min(per_network, (self._budget.schedules or math.inf) / jobs)
+        max_rounds = min(per_network, (self._budget.schedules or math.inf) / jobs)
         if any("at" in template for template in self._space.templates):
-            size = 1  # a fixed start time counts from the start of the trial
+            max_rounds = 1  # a fixed start time counts from the start of the trial
         while True:
             rounds: list[Schedule] = []
             self._left_out = self._random_subset() if self._space.defaults else set()
-            limit = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale()))
+            limit = min(
+                max_rounds, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale())
+            )
             has_final = False
             while len(rounds) < limit and (schedule := self._next(has_final=has_final)):
                 self._used += 1
-                names = {self._space.name(step) for steps in rounds for step in steps}
-                if names & set(map(self._space.name, schedule)) or (has_final and schedule in self._final):
+                used_names = {self._space.name(step) for steps in rounds for step in steps}
+                if used_names & set(map(self._space.name, schedule)) or (
+                    has_final and schedule in self._final
+                ):
                     self.put_back([schedule])
                     break
                 rounds.append(schedule)
@@ -107,6 +111,7 @@ class ScheduleQueue:
         return scaled if scaled == steps or self._plan(scaled)[0] else steps
 
     def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
+        """Return a schedule's plan, or None and the reason why it cannot be planned."""
         # Roles are resolved at run time, so an arbitrary node stands in for the check.
         timeline = self._space.timeline(tuple(replace(step, role="") for step in schedule))
         return plan_timeline(self._scenario, timeline, self._seed)
@@ -124,42 +129,49 @@ class ScheduleQueue:
         self._returned += [tuple(replace(step, round=0, scale=1) for step in steps) for steps in schedules]
 
     def _next(self, *, has_final: bool) -> Schedule | None:
-        """Return a schedule. A trial that has its last one is filled up without wipes and full disks."""
+        """Return a requeued schedule or a new random one; None if no new schedule is found.
+
+        ``has_final`` means that the trial already has a schedule with a lasting effect, which must run last.
+        Default wipes and full disks are then not generated. Raises SearchError if nothing was ever plannable.
+        """
         while self._returned:
             schedule = self._returned.pop(0)
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
-        without, why = self.excluded | self._postponed(), "no fault is available"
-        without |= hazardous_defaults(self._space, HAZARDS_FROM) if has_final else set()
-        count = len(self._space.templates)
-        for attempt in range(MAX_GENERATION_ATTEMPTS if len(without) < count else 0):
-            untried = sorted(self._untried - without)
-            first = (
+        unavailable, rejection = self.excluded | self._postponed(), "no fault is available"
+        unavailable |= hazardous_defaults(self._space, HAZARDS_FROM) if has_final else set()
+        template_count = len(self._space.templates)
+        for attempt in range(MAX_GENERATION_ATTEMPTS if len(unavailable) < template_count else 0):
+            untried = sorted(self._untried - unavailable)
+            first_template = (
                 self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
             )
             # The trial's subset may be empty or exhausted although the space is not.
-            is_narrow = attempt < MAX_GENERATION_ATTEMPTS // 4 and len(without | self._left_out) < count
-            left_out = self._left_out - {first} if is_narrow else set()
-            schedule = self._aged(self._space.generate(self._rng, without | left_out, first))
-            if not (why := self._admit(schedule)):
-                self._untried -= {first}
+            uses_subset = (
+                attempt < MAX_GENERATION_ATTEMPTS // 4 and len(unavailable | self._left_out) < template_count
+            )
+            left_out = self._left_out - {first_template} if uses_subset else set()
+            schedule = self._aged(self._space.generate(self._rng, unavailable | left_out, first_template))
+            if not (rejection := self._admit(schedule)):
+                self._untried -= {first_template}
                 return schedule
         if not self._seen:
             raise SearchError(
-                f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {why}"
+                f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {rejection}"
             )
         return None
 
     def _aged(self, schedule: Schedule) -> Schedule:
-        """Let most schedules with a default power loss wait until the network is no longer young."""
+        """Delay most schedules with a default power loss until the start-up files have reached the disk."""
         defaults = (step for step in schedule if step.template in self._space.defaults)
         if any(map(cuts_power, map(self._space.written, defaults))) and self._rng.random() < AGED_PROBABILITY:
             return tuple(replace(step, aged=True) for step in schedule)
         return schedule
 
     def _postponed(self) -> set[int]:
+        """Return the destructive default templates that must wait until more of the budget is spent."""
         spent = self._budget.spent(self._used)
-        labels = [label for label, part in HAZARDS_FROM.items() if spent < part]
+        labels = [label for label, threshold in HAZARDS_FROM.items() if spent < threshold]
         power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()
         return hazardous_defaults(self._space, labels) | power_losses
 
@@ -171,17 +183,23 @@ class ScheduleQueue:
         return masked_step(plan, lambda name, other: steps[name].may_share_target(steps[other]))
 
     def _admit(self, schedule: Schedule) -> str:
-        """Register a new schedule, or return why it cannot be used."""
-        plan, why = self._plan(schedule)
+        """Register a new schedule and return "", or return why it cannot be used.
+
+        A schedule with a lasting effect is also marked as final: it must be the last in its trial.
+        """
+        plan, problem = self._plan(schedule)
         if plan is None:
-            return why
+            return problem
         if masked := self._masked_default(schedule, plan):
             return f"the other steps would hide the effect of '{masked}'"
         changes = membership_changes(plan.scenario)
         if len(changes) > 1 and self._space.defaults:
             return "it changes the membership twice"  # which may remove a node that is no longer a member
         key = repr(
-            ([(s.template, s.picks, s.at_s, s.role) for s in schedule], [t.chosen for t in plan.occurrences])
+            (
+                [(step.template, step.picks, step.at_s, step.role) for step in schedule],
+                [occurrence.chosen for occurrence in plan.occurrences],
+            )
         )
         if key in self._seen:
             return "it is a duplicate"
@@ -189,8 +207,8 @@ class ScheduleQueue:
         if any(change.reversal is None for change in changes):
             self._final.add(schedule)
         if hazards(map(self._space.written, schedule)) or any(
-            s.lasting == "rest" or s.fault.stays or s.fault.timed or "started" in s.fault.claims()
-            for s in plan.scenario.timeline
+            step.lasting == "rest" or step.fault.stays or step.fault.timed or "started" in step.fault.claims()
+            for step in plan.scenario.timeline
         ):
             self._final.add(schedule)
         return ""

@@ -83,16 +83,18 @@ class Search(TrialRunner):
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
-        hints = self._simulated_failures(rehearsals if can_simulate(self.scenario.network) else 0)
+        simulated_failures = self._simulated_failures(
+            rehearsals if can_simulate(self.scenario.network) else 0
+        )
         with repeating(self._note_progress, PROGRESS_EVERY_S):
             while self.keep_going or not any(map(self._ends_search, self.findings)):
-                started = self.trials
-                failure = self._next_failure(hints, queue)
+                trials_before = self.trials
+                failure = self._next_failure(simulated_failures, queue)
                 if failure and not failure.failed:
                     failure = self._retry_with_verified_faults(failure)
                 if failure:
                     self._investigate(failure, queue)
-                elif self.trials == started:
+                elif self.trials == trials_before:
                     break
         self._save()
         return next(iter(self.findings), None)
@@ -111,9 +113,9 @@ class Search(TrialRunner):
         """Return why the search cannot pass even if most trials held, or ""."""
         if self.unresolved:
             return self.unresolved[0]
-        never = [kind for kind, row in self.coverage.faults.items() if not row.verified]
-        if never and not self.space.defaults:
-            return f"requested faults were never verified: {', '.join(never)}"
+        never_verified = [kind for kind, row in self.coverage.faults.items() if not row.verified]
+        if never_verified and not self.space.defaults:
+            return f"requested faults were never verified: {', '.join(never_verified)}"
         return ""
 
     def speculative_kinds(self) -> tuple[str, ...]:
@@ -121,15 +123,20 @@ class Search(TrialRunner):
         return NEED_DISK_USE if self.space.defaults else ()
 
     def _note_progress(self) -> None:
-        done = f"schedules finished: {self.coverage.schedules}, findings: {len(self.findings)}"
-        self.note(f"after {self._clock.now():.0f} s, at trial {self.trials}; {done}")
+        counts = f"schedules finished: {self.coverage.schedules}, findings: {len(self.findings)}"
+        self.note(f"after {self._clock.now():.0f} s, at trial {self.trials}; {counts}")
 
     def _ends_search(self, finding: Counterexample) -> bool:
         """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
         return bool(finding.broke) and not (finding.hazards and self.space.defaults)
 
-    def _next_failure(self, hints: Iterator[Schedule | None], queue: ScheduleQueue) -> Trial | None:
-        """Run the hints and then random schedules until one fails. Schedules not reached are queued again."""
+    def _next_failure(
+        self, simulated_failures: Iterator[Schedule | None], queue: ScheduleQueue
+    ) -> Trial | None:
+        """Run the simulation's candidates, then random schedules, and return the first trial that fails.
+
+        Schedules that were not reached are queued again.
+        """
         unfinished: list[Schedule] = []
 
         def schedules() -> Iterator[Schedule]:
@@ -137,13 +144,13 @@ class Search(TrialRunner):
                 unfinished.append(schedule)
                 yield schedule
 
-        with closing(self._run_schedules(chain(hints, schedules()))) as trials:
+        with closing(self._run_schedules(chain(simulated_failures, schedules()))) as trials:
             for trial in trials:
-                reached = len(rounds_of(trial.ran))
+                rounds_reached = len(rounds_of(trial.ran))
                 if trial.schedule in unfinished:
                     unfinished.remove(trial.schedule)
-                    queue.put_back(rounds_of(trial.schedule)[reached:])
-                self.coverage.add(reached, trial.faults)
+                    queue.put_back(rounds_of(trial.schedule)[rounds_reached:])
+                self.coverage.add(rounds_reached, trial.faults)
                 self._skip_useless_faults(trial, queue)
                 self._measure_pace(trial)
                 if trial.unexplained_outage:
@@ -158,9 +165,13 @@ class Search(TrialRunner):
     def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
         """Rerun a failed recovery without the unverified faults, and return a violated trial if any."""
         self.note("the network did not recover, but some faults were unverified; retrying without them")
-        last = rounds_of(trial.ran)[-1]
-        parts = (self._verified_steps(trial, last), self._verified_steps(trial, trial.ran), in_rounds([last]))
-        candidates = (part for part in dict.fromkeys(parts) if part and self._plan(part)[0])
+        last_round = rounds_of(trial.ran)[-1]
+        variants = (
+            self._verified_steps(trial, last_round),
+            self._verified_steps(trial, trial.ran),
+            in_rounds([last_round]),
+        )
+        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
         with closing(self._run_schedules(candidates)) as reruns:
             failure = next((rerun for rerun in reruns if rerun.failed), None)
         if failure is None:
@@ -168,35 +179,39 @@ class Search(TrialRunner):
         return failure
 
     def _verified_steps(self, trial: Trial, steps: Schedule) -> Schedule:
+        """Return the steps without those that had an unverified fault in the trial."""
         unverified = {fault.name.partition(".")[0] for fault in trial.faults if not is_proved(fault)}
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
         """Drop the default faults that a host refuses, and the kinds of fault that have no effect."""
-        useless = dict(trial.unsupported)
+        skip_reasons = dict(trial.unsupported)
         for template, step in enumerate(self.space.templates):
-            if why := self.coverage.why_useless(
+            if reason := self.coverage.why_useless(
                 kind_of(step), is_requested=template not in self.space.defaults
             ):
-                useless[template] = why
-        for template in sorted(useless.keys() - queue.excluded):
+                skip_reasons[template] = reason
+        for template in sorted(skip_reasons.keys() - queue.excluded):
             queue.excluded.add(template)
-            if useless[template] not in self.coverage.skipped:
-                self.coverage.skipped.append(useless[template])
-                self.note(f"skipping a fault: {useless[template]}")
+            if skip_reasons[template] not in self.coverage.skipped:
+                self.coverage.skipped.append(skip_reasons[template])
+                self.note(f"skipping a fault: {skip_reasons[template]}")
 
     def _measure_pace(self, trial: Trial) -> None:
         """Time the recoveries and elections of a trial, until the pace of the default faults is settled."""
         is_final = self.pace.is_final(has_leader=self.space.election_s is not None)
         if is_final or trial.failed or not (self.space.defaults and trial.faults and trial.result.run):
             return
-        rounds = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
-        faults = [[f for f in trial.faults if f.name.partition(".")[0] in names] for names in rounds]
-        before = self.pace.scale()
+        names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
+        faults_by_round = [
+            [fault for fault in trial.faults if fault.name.partition(".")[0] in names]
+            for names in names_by_round
+        ]
+        previous_scale = self.pace.scale()
         with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
             journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
-            self.pace.add(measure(self.scenario, journal, faults))
-        if self.pace.scale() != before:
+            self.pace.add(measure(self.scenario, journal, faults_by_round))
+        if self.pace.scale() != previous_scale:
             self.note(
                 f"multiplying durations by {self.pace.scale()} to suit the network's recoveries and elections"
             )
@@ -205,11 +220,11 @@ class Search(TrialRunner):
         """Record a failure as a duplicate, or shrink and confirm it."""
         self._failures[failure.ran] = failure
         counterexample = self._finding(failure.ran, 0, 0, self._clock.now())
-        earlier = self.findings
-        self._record(earlier, counterexample)  # an interrupted search must not lose its finding
+        earlier_findings = self.findings
+        self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
         if any(
-            (known.broke or not known.tried) and self._is_duplicate(known, counterexample)
-            for known in earlier
+            (finding.broke or not finding.tried) and self._is_duplicate(finding, counterexample)
+            for finding in earlier_findings
         ):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
@@ -220,10 +235,10 @@ class Search(TrialRunner):
                 return
             failure = within_model
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
-        smallest, broke = self._shrink_and_confirm(failure)
-        counterexample = self._finding(smallest, broke, CONFIRMATION_RUNS, counterexample.after_s)
-        self._record(earlier, counterexample)
-        if not broke:
+        smallest, reproductions = self._shrink_and_confirm(failure)
+        counterexample = self._finding(smallest, reproductions, CONFIRMATION_RUNS, counterexample.after_s)
+        self._record(earlier_findings, counterexample)
+        if not reproductions:
             self.note("the failure did not reproduce; continuing the search")
         elif self.space.defaults and any(map(cuts_power, counterexample.timeline)):
             # Nodes that sync lazily fail after most power losses, which would use up the budget.
@@ -234,61 +249,71 @@ class Search(TrialRunner):
 
         If the failure ended its trial, the earlier rounds had passed, unless it was in the workload's data.
         """
-        is_in_data = failure.violation and any(cause.key for cause in failure.violation.causes)
+        is_data_violation = failure.violation and any(cause.key for cause in failure.violation.causes)
         suspects = (
             rounds_of(failure.ran)[-1]
-            if failure.result.ended in ("violated", "abort") and not is_in_data
+            if failure.result.ended in ("violated", "abort") and not is_data_violation
             else failure.ran
         )
         steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
         self._outcomes.clear()
         self._must_not_recover = False
-        found = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
-        return self._failures[found] if found else None
+        failing_schedule = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
+        return self._failures[failing_schedule] if failing_schedule else None
 
     def _set_aside(self, counterexample: Counterexample, queue: ScheduleQueue) -> None:
-        """Leave a finding that needs a default fault beyond the fault model unshrunk."""
+        """Skip shrinking a finding beyond the fault model, and make later trials use its hazards rarely."""
         queue.rare |= hazardous_defaults(self.space, counterexample.hazards)
         self.note(
             f"saved a finding beyond the usual fault model ({', '.join(counterexample.hazards)}); continuing"
         )
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
-        """Return the shrunk schedule, or an earlier form if that fails more often, and its failed reruns."""
+        """Shrink a failing schedule, and return it with the number of reruns that reproduced the failure.
+
+        If the shrunk schedule fails once or never, return a less shrunk one that fails more often, if any.
+        """
         self._outcomes.clear()
         self._must_not_recover = failure.recovered is False
-        broken = failure.ran
-        rounds = [in_rounds([steps]) for steps in rounds_of(broken)]
+        original = failure.ran
+        rounds = [in_rounds([steps]) for steps in rounds_of(original)]
         suspects = [] if self._must_not_recover else rounds
-        suspect = next((r for r in suspects if failure.suspect in map(self.space.name, r)), rounds[-1])
+        suspect = next(
+            (steps for steps in suspects if failure.suspect in map(self.space.name, steps)), rounds[-1]
+        )
         # A fresh network may elect another leader, so the role is tried before the name.
         variants = (self.space.aimed_at_leader(suspect), suspect)
-        narrowed = self._first_failure([variant for variant in variants if variant != broken])
-        smallest = shrink_schedule(narrowed or broken, self._first_failure, self.parallel)
-        broke = self._confirm(smallest)
+        narrowed = self._first_failure([variant for variant in variants if variant != original])
+        smallest = shrink_schedule(narrowed or original, self._first_failure, self.parallel)
+        reproductions = self._confirm(smallest)
         # Simpler values can turn a certain failure into a rare one.
-        stronger = next(s for s in (broken, *self._outcomes.values()) if s and len(s) == len(smallest))
-        if broke == 1 and self.space.timeline(stronger) != self.space.timeline(smallest):
+        unsimplified = next(s for s in (original, *self._outcomes.values()) if s and len(s) == len(smallest))
+        if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
-            if (failures := self._confirm(stronger)) > broke:
-                return stronger, failures
-        if not broke and self.space.timeline(smallest) != self.space.timeline(broken):
+            if (unsimplified_reproductions := self._confirm(unsimplified)) > reproductions:
+                return unsimplified, unsimplified_reproductions
+        if not reproductions and self.space.timeline(smallest) != self.space.timeline(original):
             self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
-            if broke := self._confirm(broken):
-                return broken, broke
-        return smallest, broke
+            if reproductions := self._confirm(original):
+                return original, reproductions
+        return smallest, reproductions
 
     def _confirm(self, schedule: Schedule) -> int:
+        """Rerun a schedule ``CONFIRMATION_RUNS`` times, and return the number of violated runs."""
         return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
 
     def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
         """Return the first schedule that breaks the network, and stop the other trials."""
-        distinct = {repr(self.space.timeline(s)): s for s in schedules}
-        if known := next(filter(None, map(self._outcomes.get, distinct)), None):
-            return known
-        untried = (s for key, s in distinct.items() if key not in self._outcomes and self._plan(s)[0])
-        affordable = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
-        with closing(self._run_schedules(affordable)) as trials:
+        by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
+        if cached_failure := next(filter(None, map(self._outcomes.get, by_timeline)), None):
+            return cached_failure
+        untried = (
+            schedule
+            for key, schedule in by_timeline.items()
+            if key not in self._outcomes and self._plan(schedule)[0]
+        )
+        within_budget = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
+        with closing(self._run_schedules(within_budget)) as trials:
             for trial in trials:
                 failed = trial.failed and not (self._must_not_recover and trial.recovered)
                 self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
@@ -303,6 +328,7 @@ class Search(TrialRunner):
     # -- findings
 
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
+        """Build the finding of a failed schedule that failed again in ``broke`` of ``tried`` reruns."""
         timeline = self.space.timeline(schedule)
         labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
         trial = self._failures[schedule]
@@ -311,35 +337,44 @@ class Search(TrialRunner):
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
         return replace(counterexample, symptom=self._symptom(trial), run=run, error_line="".join(errors[:1]))
 
-    def _is_duplicate(self, known: Counterexample, counterexample: Counterexample) -> bool:
-        """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
-        if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, counterexample.timeline)):
+    def _is_duplicate(self, earlier: Counterexample, counterexample: Counterexample) -> bool:
+        """Return whether a counterexample repeats an earlier finding's symptom.
+
+        It is a new finding if it fails without the earlier one's power loss or hazards.
+        """
+        if any(map(cuts_power, earlier.timeline)) and not any(map(cuts_power, counterexample.timeline)):
             return False
-        return known.symptom == counterexample.symptom and set(known.hazards) <= set(counterexample.hazards)
+        return earlier.symptom == counterexample.symptom and set(earlier.hazards) <= set(
+            counterexample.hazards
+        )
 
     def _record(self, earlier: Sequence[Counterexample], counterexample: Counterexample) -> None:
         """Set the findings to ``earlier`` and ``counterexample``, and write a scenario for each."""
-        same = next((known for known in earlier if self._is_duplicate(known, counterexample)), None)
-        if same:
+        duplicate = next(
+            (finding for finding in earlier if self._is_duplicate(finding, counterexample)), None
+        )
+        if duplicate:
             counterexample = replace(
-                counterexample if counterexample.broke > same.broke else same, duplicates=same.duplicates + 1
+                counterexample if counterexample.broke > duplicate.broke else duplicate,
+                duplicates=duplicate.duplicates + 1,
             )
+        # Rank reproduced findings first, then those within the fault model, then the earliest.
         ranked = sorted(
-            [*(known for known in earlier if known is not same), counterexample],
-            key=lambda one: (not one.broke, bool(one.hazards), one.after_s),
+            [*(finding for finding in earlier if finding is not duplicate), counterexample],
+            key=lambda finding: (not finding.broke, bool(finding.hazards), finding.after_s),
         )
         for stale in self.findings[len(ranked) :]:
             stale.file.unlink(missing_ok=True)
             stale.report.unlink(missing_ok=True)
         self.findings = [
-            replace(one, file=self.folder / (FOUND if number == 1 else f"found-{number}.yaml"))
-            for number, one in enumerate(ranked, 1)
+            replace(finding, file=self.folder / (FOUND if number == 1 else f"found-{number}.yaml"))
+            for number, finding in enumerate(ranked, 1)
         ]
-        for one in self.findings:
-            summary = f"{one.reason} ({one.status})"
-            text = finding_text(self.scenario, one.timeline, self.seed, summary, self.folder)
-            RunDirectory(self.folder).write(one.file, text)
-            RunDirectory(self.folder).write(one.report, upstream_report(one, text, one.run))
+        for finding in self.findings:
+            summary = f"{finding.reason} ({finding.status})"
+            text = finding_text(self.scenario, finding.timeline, self.seed, summary, self.folder)
+            RunDirectory(self.folder).write(finding.file, text)
+            RunDirectory(self.folder).write(finding.report, upstream_report(finding, text, finding.run))
         self._save()
 
     def _save(self) -> None:

@@ -108,6 +108,7 @@ class SearchSpace:
                 continue
             is_last = len(steps) == size - 1
             if is_last and steps and steps[0].template in outages and rng.random() < CATCH_UP_PROBABILITY:
+                # Move the outage to the end of the list, so that the last step follows its heal.
                 steps = [*steps[1:], steps[0]]
                 at_s = round(self._end_s(steps[-1]) + rng.choice(AFTER_HEAL_S), 3)
             else:
@@ -120,7 +121,11 @@ class SearchSpace:
         return from_start(steps)
 
     def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
-        """Aim a template's first options at the leader if possible; random durations are mostly short."""
+        """Generate a schedule's first step from a template.
+
+        If it can target the leader, it does so with the first option of each choice, because random
+        durations are mostly short.
+        """
         step = GeneratedStep(template, self._picks(self.templates[template], rng), 0, tag)
         aimed = replace(step, picks=(0,) * len(step.picks), role="leader")
         return aimed if self.election_s is not None and self._picks_any_node(aimed) else step
@@ -130,18 +135,18 @@ class SearchSpace:
         picks = []
         for key, value in template.items():
             for options in choices_in(value):
-                weights = [1 / (self._seconds(o) or 1) for o in options] if key == "for" else None
+                weights = [1 / (self._seconds(option) or 1) for option in options] if key == "for" else None
                 picks += rng.choices(range(len(options)), weights)
         return tuple(picks)
 
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
         """Return a time during the previous fault, or just after its heal or restart."""
-        lasts_s = self._end_s(previous) - previous.at_s
+        duration_s = self._end_s(previous) - previous.at_s
         if previous.template in self.outages:
-            return round(previous.at_s + rng.uniform(0.05, 0.7) * lasts_s, 1)
-        if not lasts_s or rng.random() < AFTER_HEAL_PROBABILITY:
-            return round(previous.at_s + lasts_s + rng.choice(AFTER_HEAL_S), 3)
-        return round(previous.at_s + rng.uniform(0.1, 0.7) * min(lasts_s, self.spread_s), 1)
+            return round(previous.at_s + rng.uniform(0.05, 0.7) * duration_s, 1)
+        if not duration_s or rng.random() < AFTER_HEAL_PROBABILITY:
+            return round(previous.at_s + duration_s + rng.choice(AFTER_HEAL_S), 3)
+        return round(previous.at_s + rng.uniform(0.1, 0.7) * min(duration_s, self.spread_s), 1)
 
     def _aim(
         self,
@@ -195,12 +200,14 @@ class SearchSpace:
         return {"of": f"{self.name(step)}.{side}", "pick": 1} if side else {}
 
     def _picks_any_node(self, step: GeneratedStep) -> bool:
+        """Return whether a step targets exactly one node, chosen at random from all nodes."""
         return self._selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
 
     def _selects_freely(self, step: GeneratedStep) -> bool:
-        written = self.written(step)
-        fault = written[self.kind(step)]
-        if "when" in written or not isinstance(fault, Mapping) or "pick" not in fault:
+        """Return whether a step picks its targets at random, with no node filter and no ``when``."""
+        fields = self.written(step)
+        fault = fields[self.kind(step)]
+        if "when" in fields or not isinstance(fault, Mapping) or "pick" not in fault:
             return False
         return not fault.keys() & {"of", "zone", "host", "label", "participant", "where", "but", "by"}
 
@@ -264,25 +271,25 @@ class SearchSpace:
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
         """Return a step with its random ``pick`` narrowed to another step's target, a role or its victims."""
-        written, kind = self.written(step), self.kind(step)
-        fault = written.get(kind)
+        fields, kind = self.written(step), self.kind(step)
+        fault = fields.get(kind)
         if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:
-            return written
+            return fields
         settings = {key: value for key, value in fault.items() if key != "pick"}
-        source = next((s for s in steps if step.same_as and s.tag == step.same_as), None)
+        source = next((other for other in steps if step.same_as and other.tag == step.same_as), None)
         if source and (victim := self._victim_of(source)):
-            return {**written, kind: {**settings, **victim}}
+            return {**fields, kind: {**settings, **victim}}
         if step.role:
             within_s = (self.election_s or 0) + max(map(self._end_s, steps)) * step.scale
-            elected = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
+            wait_for_leader = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
             where = "leader" if step.role == "leader" else {"not": "leader"}
-            return {**elected, **written, kind: {**fault, "pick": 1, "where": where}}
-        if step.victims and "repeat" not in written:
+            return {**wait_for_leader, **fields, kind: {**fault, "pick": 1, "where": where}}
+        if step.victims and "repeat" not in fields:
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims
-            return {**written, kind: {**settings, "of": list(victims)}}
+            return {**fields, kind: {**settings, "of": list(victims)}}
         if outage := next((other for other in steps if step.spares and other.tag == step.spares), None):
-            return {**written, kind: {**fault, "but": self.name(outage)}}
-        return written
+            return {**fields, kind: {**fault, "but": self.name(outage)}}
+        return fields
 
 
 def kind_of(step: Mapping[str, Any]) -> str:
@@ -311,8 +318,13 @@ def upgrades(network: Network) -> list[dict[str, Any]]:
 
 def from_start(steps: Sequence[GeneratedStep]) -> Schedule:
     """Sort the steps and shift them so that the first starts at 0."""
-    first = min((step.at_s for step in steps), default=0)
-    return tuple(sorted((replace(s, at_s=round(s.at_s - first, 3)) for s in steps), key=lambda s: s.at_s))
+    earliest_s = min((step.at_s for step in steps), default=0)
+    return tuple(
+        sorted(
+            (replace(step, at_s=round(step.at_s - earliest_s, 3)) for step in steps),
+            key=lambda step: step.at_s,
+        )
+    )
 
 
 def has_empty_choice(template: Mapping[str, Any]) -> bool:

@@ -34,23 +34,25 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
         if failing is not None:
             schedule = failing
             break
-    simple = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
-    failing = breaks([simple]) if simple != schedule else None
+    simplest = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
+    failing = breaks([simplest]) if simplest != schedule else None
     if failing is not None:
         return failing
     choices = [(number, choice) for number, step in enumerate(schedule) for choice in range(len(step.picks))]
     schedule = _apply([partial(_simpler, number=n, choice=c) for n, c in choices], schedule, breaks, jobs)
-    at_once = from_start(schedule)
-    return (breaks([at_once]) if at_once != schedule else None) or schedule
+    shifted_to_start = from_start(schedule)
+    return (breaks([shifted_to_start]) if shifted_to_start != schedule else None) or schedule
 
 
 def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     """Find the failing rounds. The last is the likeliest, but a lost write may be noticed much later."""
     while len(rounds := rounds_of(schedule)) > 1:
         half = len(rounds) // 2
-        by_name = tuple(replace(step, role="") for step in rounds[-1])  # the node may matter, not its role
-        parts = (rounds[-1:], [by_name], rounds[-2:], rounds[half:], rounds[:half])
-        failing = breaks([in_rounds(part) for part in parts if len(part) < len(rounds)])
+        last_without_roles = tuple(
+            replace(step, role="") for step in rounds[-1]
+        )  # the node may matter, not its role
+        candidates = (rounds[-1:], [last_without_roles], rounds[-2:], rounds[half:], rounds[:half])
+        failing = breaks([in_rounds(candidate) for candidate in candidates if len(candidate) < len(rounds)])
         if failing is None:
             break
         schedule = failing
@@ -68,6 +70,7 @@ def _apply(edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, job
 
 
 def _without(schedule: Schedule, tag: int) -> Schedule:
+    """Return the schedule without the step that has this tag."""
     return tuple(step for step in schedule if step.tag != tag)
 
 

@@ -41,6 +41,7 @@ def fails_in_simulation(plan: Plan) -> bool | None:
 
 
 def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed: int) -> bool:
+    """Simulate the planned changes from ``begins_s``; return whether safety or recovery failed."""
     group = plan.scenario.network.groups[0]
     layer = group.options.get("layer")
     simulation = Simulation(
@@ -50,36 +51,40 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
         bugs=group.bugs,
         stakes=[node.stake for node in plan.nodes],
     )
-    names = dict(zip((node.name for node in plan.nodes), simulation.names, strict=True))
+    simulated_names = dict(zip((node.name for node in plan.nodes), simulation.names, strict=True))
     simulation.start()
     observer = _Observer(simulation)
-    before: Mapping[str, Mapping[str, Any]] = {}
+    previous_state: Mapping[str, Mapping[str, Any]] = {}
     for change in planned:
         observer.sample_until(begins_s + change.at_s)
         state = change.model.describe()
-        _cut(simulation, state.get("cuts"), names)
+        _cut(simulation, state.get("cuts"), simulated_names)
         observer.forget(
-            _apply_node_status(simulation, before.get("status", {}), state.get("status", {}), names)
+            _apply_node_status(
+                simulation, previous_state.get("status", {}), state.get("status", {}), simulated_names
+            )
         )
-        _upgrade(simulation, group, before.get("versions", {}), state, names)
-        for node, name in names.items():
+        _upgrade(simulation, group, previous_state.get("versions", {}), state, simulated_names)
+        for node, name in simulated_names.items():
             clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
             simulation.clock(name, partial(_clock_offset, clock, begins_s))
-        before = state
-    until = simulation.t + RECOVERY_TIMEOUT_S
-    while simulation.t + HEALTHY_S <= until and not observer.has_safety_violation():
+        previous_state = state
+    deadline = simulation.t + RECOVERY_TIMEOUT_S
+    while simulation.t + HEALTHY_S <= deadline and not observer.has_safety_violation():
         if observer.stays_healthy():
             return observer.has_safety_violation()
     return True
 
 
 def _clock_offset(clock: ClockCondition, begins_s: float, t: float) -> float:
+    """Return a clock's offset at simulation time ``t``, for a timeline that starts at ``begins_s``."""
     return clock.error_at(t - begins_s)
 
 
 def _cut(
     simulation: Simulation, cuts: Mapping[str, list[list[str]]] | None, names: Mapping[str, str]
 ) -> None:
+    """Cut the simulated links between each pair of node blocks that the fault model separates."""
     blocks = cuts["blocks"] if cuts else []
     pairs = cuts["cut"] if cuts else []
     simulation.cut(
@@ -96,16 +101,16 @@ def _apply_node_status(
     """Start, pause, resume or kill nodes to match the model; return those that were wiped."""
     wiped = []
     for node, name in names.items():
-        previous, is_ = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
-        if previous == is_:
+        previous, current = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
+        if previous == current:
             continue
         if previous == "paused":
             simulation.resume(name)
         if previous == "down":
             simulation.start(name)
-        if is_ == "paused":
+        if current == "paused":
             simulation.pause(name)
-        if is_ == "down":
+        if current == "down":
             wipe = bool(now[node].get("wipe"))
             simulation.kill(name, wipe=wipe)
             wiped += [name] * wipe
@@ -115,17 +120,17 @@ def _apply_node_status(
 def _upgrade(
     simulation: Simulation,
     group: Group,
-    before: Mapping[str, str],
+    previous_versions: Mapping[str, str],
     state: Mapping[str, Mapping[str, Any]],
     names: Mapping[str, str],
 ) -> None:
     """Restart each node whose version in the model has changed."""
-    now = state.get("versions", {})
-    for node in before.keys() | now.keys():
-        if before.get(node) == now.get(node):
+    versions = state.get("versions", {})
+    for node in previous_versions.keys() | versions.keys():
+        if previous_versions.get(node) == versions.get(node):
             continue
         machine = simulation.machines[names[node]]
-        version = now.get(node, group.version or machine.config.version)
+        version = versions.get(node, group.version or machine.config.version)
         version_config = group.versions.get(version)
         bugs = group.bugs if version_config is None or version_config.bugs is None else version_config.bugs
         simulation.kill(names[node])
@@ -154,11 +159,15 @@ class _Observer:
         while simulation.t < until:
             simulation.run(min(until, simulation.t + SAMPLE_INTERVAL_S))
             facts = [simulation.facts_or_empty(name) for name in simulation.names]
-            heights = {n: int(f["finalized"][0]) for n, f in zip(simulation.names, facts, strict=True) if f}
+            heights = {
+                name: int(node_facts["finalized"][0])
+                for name, node_facts in zip(simulation.names, facts, strict=True)
+                if node_facts
+            }
             regressed = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
             self._has_lost = self._has_lost or bool(regressed & self._below)
             self._below = regressed
-            self._highest.update({n: h for n, h in heights.items() if n not in regressed})
+            self._highest.update({name: height for name, height in heights.items() if name not in regressed})
         return facts
 
     def forget(self, names: Sequence[str]) -> None:

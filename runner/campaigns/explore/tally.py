@@ -48,14 +48,21 @@ def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] =
 
 
 def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -> SearchTally:
-    """Count the trials in a search's folder. ``gap`` is the doubt if the trials raise none."""
+    """Count the trials in a search's folder by outcome, and check that they can support a pass.
+
+    ``gap`` is the warning to report if the trials themselves give no reason for one.
+    ``speculative`` lists the kinds of fault that may stay unverified.
+    """
     history = read_history(folder)
     results = history.results
-    outcomes = {o: sum(r.outcome == o for r in results) for o in ("held", "violated", "inconclusive")}
-    reasons = Counter("".join(r.reasons[:1]) for r in results if not r.counts)
-    complete = (r for r in results if not r.counts and r.ended in ("plan", "decided"))
+    outcomes = {
+        outcome: sum(result.outcome == outcome for result in results)
+        for outcome in ("held", "violated", "inconclusive")
+    }
+    reasons = Counter("".join(result.reasons[:1]) for result in results if not result.counts)
+    complete = (result for result in results if not result.counts and result.ended in ("plan", "decided"))
     survived = sum(
-        survived_most_faults(stored_verdict(folder / TRIALS / r.run), speculative) for r in complete
+        survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative) for result in complete
     )
     warning = gap
     if history.problems:

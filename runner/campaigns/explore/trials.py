@@ -112,9 +112,15 @@ class Trial:
     def suspect(self) -> str:
         """The last step that began before the first lost write was acknowledged, or ""."""
         loads = self.verdict.workload.values() if self.verdict else ()
-        lost_s = min((write.acknowledged_s for load in loads for write in load.astray), default=-math.inf)
-        before = _started_faults(self.verdict, lost_s + UNREPLICATED_S)
-        return max(before, key=lambda f: f.intervals[0].started_s or 0.0).name if before else ""
+        first_lost_s = min(
+            (write.acknowledged_s for load in loads for write in load.astray), default=-math.inf
+        )
+        earlier_faults = _started_faults(self.verdict, first_lost_s + UNREPLICATED_S)
+        return (
+            max(earlier_faults, key=lambda fault: fault.intervals[0].started_s or 0.0).name
+            if earlier_faults
+            else ""
+        )
 
 
 @dataclass
@@ -180,7 +186,9 @@ class TrialRunner:
             for ended in pool.wait(POLL_INTERVAL_S if is_idle else 0):
                 if not (pool.failure or pool.processes.stopped):
                     result = next(
-                        e.result for e in pool.history.entries.values() if e.attempt.trial == ended.key
+                        entry.result
+                        for entry in pool.history.entries.values()
+                        if entry.attempt.trial == ended.key
                     )
                     yield self._accept(self._running.pop(ended.key), result, ended)
 
@@ -194,6 +202,7 @@ class TrialRunner:
             raise Interrupted(stopped)
 
     def _request(self, number: int, schedule: Schedule) -> TrialRequest:
+        """Write a schedule's scenario file, and return the request to run it as trial ``number``."""
         file = self.folder / "schedules" / f"{number}.yaml"
         file.parent.mkdir(exist_ok=True)
         file.write_text(trial_text(self.scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
@@ -219,11 +228,12 @@ class TrialRunner:
                 raise SearchError(result.reasons[0], ended.code)
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
         steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
-        unknown = schedule[-1 if result.counts else 0].round
-        last = max((s.round for s in steps if self.space.name(s) in victims), default=unknown)
-        ran = tuple(step for step in steps if step.round <= last)
-        shown = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(ran))
-        self.note(f"{result.trial.number:>4}  {result.outcome}: {shown}")
+        # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
+        fallback_round = schedule[-1 if result.counts else 0].round
+        last_round = max((s.round for s in steps if self.space.name(s) in victims), default=fallback_round)
+        ran = tuple(step for step in steps if step.round <= last_round)
+        fault_summary = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(ran))
+        self.note(f"{result.trial.number:>4}  {result.outcome}: {fault_summary}")
         trial = Trial(schedule, ran, result, verdict)
         self._discard_node_data(trial)
         return trial
@@ -262,5 +272,12 @@ def stored_verdict(run: Path) -> Verdict | None:
 
 
 def _started_faults(verdict: Verdict | None, until_s: float = math.inf) -> list[FaultVerdict]:
+    """Return the verdict's faults that had started by ``until_s``."""
     faults = verdict.faults if verdict else ()
-    return [f for f in faults if any(i.started_s is not None and i.started_s <= until_s for i in f.intervals)]
+    return [
+        fault
+        for fault in faults
+        if any(
+            interval.started_s is not None and interval.started_s <= until_s for interval in fault.intervals
+        )
+    ]

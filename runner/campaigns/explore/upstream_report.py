@@ -28,25 +28,28 @@ def error_lines(run: Path) -> dict[str, list[str]]:
 
     Nodes with fatal lines come first.
     """
-    fatal, errors, warned = (dict[str, list[str]]() for _ in range(3))
+    nodes_with_fatal, nodes_with_errors, nodes_with_warnings = (dict[str, list[str]]() for _ in range(3))
     for node in _header(run)[0]:
-        first: list[str] = []
-        last: deque[str] = deque(maxlen=MAX_LINES)
+        fatal_lines: list[str] = []
+        last_errors: deque[str] = deque(maxlen=MAX_LINES)
         warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
         for line in _lines(run / "logs" / f"{node}.log"):
-            if len(first) < MAX_FATAL_LINES and (first or _FATAL.search(line)):
-                first.append(line)
+            if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line)):
+                fatal_lines.append(line)
             elif _ERROR.search(line):
-                last.append(line)
+                last_errors.append(line)
                 warnings.clear()
             elif _WARNING.search(line):
                 warnings.append(line)
-        if first or last or warnings:
-            (fatal if first else errors if last else warned)[node] = first or [*last, *warnings]
-    return fatal | errors | warned
+        if fatal_lines or last_errors or warnings:
+            (nodes_with_fatal if fatal_lines else nodes_with_errors if last_errors else nodes_with_warnings)[
+                node
+            ] = fatal_lines or [*last_errors, *warnings]
+    return nodes_with_fatal | nodes_with_errors | nodes_with_warnings
 
 
 def _lines(log: Path) -> Iterator[str]:
+    """Yield a log's lines, truncated and without control characters; nothing if it is unreadable."""
     with suppress(OSError), log.open(errors="replace") as stream:
         yield from (_UNPRINTABLE.sub("", line.rstrip()[:MAX_LINE_CHARS]) for line in stream)
 
@@ -60,7 +63,8 @@ def _header(run: Path) -> tuple[list[str], list[str]]:
                 nodes = [node["name"] for node in event.get("nodes", ())]
             elif event["event"] == "programs":
                 return nodes, [
-                    ", ".join(f"{k}: {v}" for k, v in one.items() if v) for one in event["programs"]
+                    ", ".join(f"{key}: {value}" for key, value in program.items() if value)
+                    for program in event["programs"]
                 ]
             elif event["event"] == "steady":
                 break

@@ -280,7 +280,7 @@ def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
 
 
 @pytest.mark.parametrize("unsupported", ["", "it requires root"])
-def test_warm_trials_aim_at_leaders_and_postpone_wipes(monkeypatch, unsupported):
+def test_multi_round_trials_target_leaders_and_postpone_wipes(monkeypatch, unsupported):
     monkeypatch.setattr(power, "unsupported_reason", lambda: unsupported)
     scenario = load(Path("scenarios/etcd/load.yaml")).scenario
     space = load_space(None, 3, scenario)
@@ -400,7 +400,7 @@ def test_only_default_faults_are_skipped_if_the_host_lacks_a_capability(tmp_path
     assert one._accept(schedule, *refused).unsupported == {0: problem.text}
 
 
-def test_a_finding_uses_the_checkout_that_contains_it(tmp_path):
+def test_a_finding_file_has_no_absolute_paths_and_can_be_moved(tmp_path):
     folder, other = tmp_path / "a/runs/search", tmp_path / "b"
     folder.mkdir(parents=True)
     other.mkdir()
@@ -412,7 +412,7 @@ def test_a_finding_uses_the_checkout_that_contains_it(tmp_path):
         assert Path(load(place / "found.yaml").scenario.folder) == expected
 
 
-def test_a_named_victim_is_also_tried_as_the_leader():
+def test_a_failed_steps_target_node_can_be_replaced_by_the_leader_role():
     space = SearchSpace([{"for": "1s", "kill": {"pick": "minority"}}], election_s=9)
     steps = tuple(GeneratedStep(0, (), 2 * n, n + 1, victims=(v,)) for n, v in enumerate(["n3", "n1", "n3"]))
     assert [step["kill"] for step in space.timeline(space.aimed_at_leader(steps))] == [
@@ -427,7 +427,9 @@ def test_a_named_victim_is_also_tried_as_the_leader():
     ("verified", "expectation", "reasons", "counts"),
     [(9, "held", 1, True), (2, "held", 1, False), (9, "unknown", 1, False), (9, "held", 2, False)],
 )
-def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, reasons, counts):
+def test_a_trial_counts_as_survived_if_most_of_its_faults_were_verified(
+    verified, expectation, reasons, counts
+):
     unverified = FaultVerdict("lag", "link", ("n1",))
     faults = (unverified, *[replace(unverified, effective=True, healed=True)] * verified)
     expectations = (ExpectationVerdict("after faults", "after", expectation, ""),)
@@ -438,7 +440,7 @@ def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, 
 
 
 @pytest.mark.parametrize(("fact", "gaps"), [("synced", ("fault",)), ("unreported", ("fault", "expectation"))])
-def test_a_trial_is_usable_by_its_kinds_of_gap_and_not_by_its_reasons(fact, gaps):
+def test_a_trial_counts_as_survived_only_if_all_its_evidence_gaps_concern_faults(fact, gaps):
     journal = journals.Journal(journals.World(journals.names(2)), 40.0)
     journal.split(10, 15, [["n1"], ["n2"]], watched=False)
     verdict = judge(journals.scenario(journals.expect("always", f"{fact} == true")), journal.events())
@@ -467,7 +469,7 @@ def test_only_faults_beyond_the_fault_model_are_labelled():
 
 
 @pytest.mark.parametrize(("twins", "labels"), [(["v1"], ()), (["v1", "v2"], ("more than f twins",))])
-def test_twins_are_labelled_only_above_f(twins, labels):
+def test_twins_are_labelled_a_hazard_only_if_the_quorum_cannot_tolerate_them(twins, labels):
     scenario = load(Path("scenarios/cometbft/twins.yaml")).scenario
     step = scenario.resolved["timeline"][0]
     plan, why = plan_timeline(scenario, [{**step, "twins": {**step["twins"], "of": twins}}], 7)

@@ -58,7 +58,7 @@ def modelled(folder, space, *, stalls="", loses=""):
 
 
 @pytest.mark.parametrize("gap", [{"effective": None}, {"effective": False}, {"healed": None}])
-def test_an_unverified_fault_covers_no_node(gap):
+def test_coverage_omits_the_targets_of_an_unverified_fault(gap):
     fault, coverage = FaultVerdict("a", "kill", ("n1",), effective=True, healed=True), Coverage()
     coverage.add(1, [fault, replace(fault, targets=("n2",), **gap)])
     assert coverage.faults == {"kill": FaultCoverage(2, 1, ["n1"])}
@@ -93,7 +93,7 @@ def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, st
     assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
 
 
-def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
+def test_the_same_symptom_with_and_without_a_power_loss_gives_two_findings(tmp_path):
     space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
     search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)
     search.breaks, search.tried = lambda steps, before: "lost", Counter()
@@ -107,7 +107,7 @@ def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
     ]
 
 
-def test_a_simpler_value_is_undone_if_it_rarely_fails(tmp_path):
+def test_shrinking_restores_the_original_value_if_the_simpler_one_rarely_fails(tmp_path):
     search = Scripted(
         load(MISSING).scenario, SearchSpace([{**KILL, "for": {"any": ["1s", "9s"]}}]), tmp_path, 1
     )

@@ -41,7 +41,7 @@ def test_a_fault_needs_time_in_which_its_effect_can_be_observed(step, hiding, ha
     assert masked(step, harmless) == ""
 
 
-def test_a_step_that_is_aimed_at_run_time_may_hide_a_fault_on_any_node():
+def test_a_step_whose_target_is_chosen_at_run_time_may_mask_a_fault_on_any_node():
     steps = (CRASH_POINT, "{at: 0s, for: 9s, kill: n2}")
     assert masked(*steps, may_share_target=lambda name, other: name != other) == "hidden"
     leader = GeneratedStep(0, (), 0, tag=1, role="leader")
@@ -50,7 +50,7 @@ def test_a_step_that_is_aimed_at_run_time_may_hide_a_fault_on_any_node():
 
 
 @pytest.mark.parametrize(("defaults", "longest"), [({0}, 1), (set(), 2)], ids=["default", "requested"])
-def test_only_default_schedules_are_rejected_for_a_hidden_fault(defaults, longest):
+def test_only_default_schedules_are_rejected_when_one_fault_masks_another(defaults, longest):
     too_short = {"for": "2s", "link": {"of": "nodes", "delay": "1s"}}
     links = SearchSpace([too_short], 2, defaults=frozenset(defaults))
     queue = ScheduleQueue(store(), links, 1, Budget(1, None, lambda: 0.0))

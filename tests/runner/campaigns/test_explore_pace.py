@@ -65,11 +65,11 @@ def test_recoveries_and_elections_are_measured(leader_at, overlapping, elections
         (Pace([900] * 3), 8),
     ],
 )
-def test_the_scale_is_a_power_of_two_of_the_slower_median(pace, scale):
+def test_duration_scale_is_a_power_of_two_set_by_the_slower_of_recovery_and_election(pace, scale):
     assert pace.scale() == scale
 
 
-def test_scaling_stretches_starts_and_durations():
+def test_scaling_multiplies_step_start_times_and_durations():
     space = SearchSpace([{**KILL, "for": "5s", "flap": {"every": "2s", "for": "1s"}}, KILL])
     steps = [GeneratedStep(template, (), at, at + 1, scale=4) for template, at in ((0, 0), (1, 3))]
     first, second, third = space.timeline((*steps, GeneratedStep(1, (), 4.3, 9, scale=4)))
@@ -77,7 +77,7 @@ def test_scaling_stretches_starts_and_durations():
     assert (second["at"], second["for"], third["at"]) == ("12s", "4s", "end of kill-4 + 1.2s")
 
 
-def test_a_seed_generates_the_same_steps_at_any_pace():
+def test_a_seed_generates_the_same_steps_on_fast_and_slow_networks():
     network = store()
     space = load_space(None, 3, network)
     fast, slow = (
@@ -101,7 +101,9 @@ def test_a_seed_generates_the_same_steps_at_any_pace():
         ([True, True, None, None], False, False),
     ],
 )
-def test_a_kind_is_dropped_after_two_misses_unless_it_mostly_works(effects, is_requested, is_dropped):
+def test_a_fault_kind_is_dropped_after_two_ineffective_attempts_unless_it_mostly_works(
+    effects, is_requested, is_dropped
+):
     coverage = Coverage()
     cut_short = FaultVerdict("a", "clock", ("n1",), ended_by="abort")
     faults = [FaultVerdict("a", "clock", ("n1",), effective=effect, healed=True) for effect in effects]

@@ -50,7 +50,7 @@ expect: [{expect}]
         ({"workload": "{send: etcd, to: n1}"}, None),
     ],
 )
-def test_a_search_requires_the_expected_availability(change, expected):
+def test_the_availability_expectation_is_derived_from_the_scenario(change, expected):
     scenario = store(**change)
     assert availability_of(scenario) == expected
     assert str(with_timeline(scenario, [])["expect"]).count("'available'") == bool(expected)
@@ -76,7 +76,7 @@ def test_other_faults_overlap_a_long_outage_or_follow_its_end(space):
     assert follows[False] > follows[True] > 3
 
 
-def test_trials_use_subsets_and_mostly_age_the_network_before_a_power_loss(space):
+def test_trials_use_random_fault_subsets_and_delay_most_power_losses(space):
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
     trials = [trial for trial, _ in zip(queue.trials(6, 1), range(12), strict=False)]
@@ -91,13 +91,13 @@ def test_trials_use_subsets_and_mostly_age_the_network_before_a_power_loss(space
     assert len({frozenset(queue._random_subset()) for _ in range(10)}) > 5
 
 
-def test_a_wipe_ends_a_trial_without_shortening_it():
+def test_a_wipe_runs_in_the_last_round_of_a_full_length_trial():
     space = SearchSpace([{"restart": {"pick": 1, "wipe": True}}, KILL], defaults=frozenset({0, 1}))
     trial = next(ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 9e8)).trials(4, 1))
     assert ["restart" in kinds(space.timeline(steps)) for steps in rounds_of(trial)] == [False] * 3 + [True]
 
 
-def test_an_aged_schedule_starts_late():
+def test_a_schedule_marked_as_aged_starts_after_the_minimum_network_age():
     steps = (GeneratedStep(0, (), 0, 1, aged=True), GeneratedStep(0, (), 0.5, 2, aged=True))
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
 
@@ -124,7 +124,7 @@ def test_outages_under_different_faults_are_different_symptoms():
     assert symptom("fsync", "kill") == symptom("fsync", "clock") != symptom("pause", "kill")
 
 
-def test_shrinking_has_a_budget(tmp_path, monkeypatch):
+def test_shrinking_stops_at_the_maximum_number_of_trials(tmp_path, monkeypatch):
     monkeypatch.setattr(search, "MAX_SHRINKING_TRIALS", 2)
     one = Scripted(load(MISSING).scenario, SearchSpace([KILL]), tmp_path, 7)
     one.breaks, one.tried = lambda steps, before: False, Counter()
@@ -132,7 +132,7 @@ def test_shrinking_has_a_budget(tmp_path, monkeypatch):
     assert one.trials == 2
 
 
-def test_the_report_quotes_errors_as_text(tmp_path):
+def test_the_upstream_report_quotes_log_errors_as_plain_text(tmp_path):
     events = [
         {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": name} for name in ("n1", "n2", "n3", "n4")]},
         {"t": 1, "event": "programs", "programs": [{"program": "/bin/node", "sha256": "abc"}]},
