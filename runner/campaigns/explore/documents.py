@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,20 @@ from runner.scenario.model import Scenario
 from runner.scenario.validation import RESOLVED
 
 Timeline = Sequence[Mapping[str, Any]]
+
+SYNC_START_UP_FILES = (
+    {"run": ["sleep", "5"], "after": "start"},
+    {"run": ["sync", "-f", "$data"], "of": "nodes", "after": "start"},
+)
+"""Set-up steps that age the volumes. Waiting is not enough on a host that is tuned to delay its writeback."""
+
+
+def with_aged_volumes(scenario: Scenario) -> Scenario:
+    """Return a scenario whose documents write the nodes' start-up files to disk before the first fault."""
+    network = scenario.resolved["network"]
+    steps = [step for step in network.get("setup") or () if step not in SYNC_START_UP_FILES]
+    aged_network = {**network, "setup": [*steps, *SYNC_START_UP_FILES]}
+    return replace(scenario, resolved={**scenario.resolved, "network": aged_network})
 
 
 def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:

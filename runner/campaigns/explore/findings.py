@@ -37,6 +37,8 @@ class Counterexample:
     """The folder of a trial that failed in this way."""
     error_line: str = ""
     """A node's name and the most severe line of its log, if any."""
+    is_aged: bool = False
+    """Whether it ran on volumes whose start-up files had reached the disk."""
 
     @property
     def report(self) -> Path:

@@ -32,7 +32,7 @@ KIND_PROBABILITY = 0.6
 REPEAT_PROBABILITY = 0.2
 """How often a trial uses a template that would probably repeat a finding."""
 AGED_PROBABILITY = 0.75
-"""How often a power loss waits until the start-up files are written, to test log recovery."""
+"""How often a trial has its power losses after the start-up files are written, to test log recovery."""
 HAZARDS_FROM = {"full disk": 1 / 2, "disk wipe": 3 / 4}
 """The part of the budget spent before each default fault that a system need not survive."""
 
@@ -75,6 +75,8 @@ class ScheduleQueue:
         """Templates that are no longer used."""
         self.rare: set[int] = set()
         """Templates that few trials use."""
+        self._ages_volumes = False
+        """Whether the power losses of the current trial wait for an aged network."""
         self._left_out: set[int] = set()
         """Templates that the current trial does not use."""
 
@@ -86,6 +88,7 @@ class ScheduleQueue:
         while True:
             rounds: list[Schedule] = []
             self._left_out = self._random_subset() if self._space.defaults else set()
+            self._ages_volumes = bool(self._space.defaults) and self._rng.random() < AGED_PROBABILITY
             limit = min(
                 max_rounds, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale())
             )
@@ -162,9 +165,9 @@ class ScheduleQueue:
         return None
 
     def _aged(self, schedule: Schedule) -> Schedule:
-        """Delay most schedules with a default power loss until the start-up files have reached the disk."""
+        """In most trials, delay a default power loss until the start-up files have reached the disk."""
         defaults = (step for step in schedule if step.template in self._space.defaults)
-        if any(map(cuts_power, map(self._space.written, defaults))) and self._rng.random() < AGED_PROBABILITY:
+        if self._ages_volumes and any(map(cuts_power, map(self._space.written, defaults))):
             return tuple(replace(step, aged=True) for step in schedule)
         return schedule
 

@@ -11,7 +11,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
-from runner.campaigns.explore.documents import finding_text, plan_timeline
+from runner.campaigns.explore.documents import finding_text, plan_timeline, with_aged_volumes
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.hazards import (
     cuts_power,
@@ -28,7 +28,7 @@ from runner.campaigns.explore.schedule_queue import (
     Budget,
     ScheduleQueue,
 )
-from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
+from runner.campaigns.explore.search_space import Schedule, in_rounds, is_aged, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
@@ -335,7 +335,13 @@ class Search(TrialRunner):
         counterexample = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
-        return replace(counterexample, symptom=self._symptom(trial), run=run, error_line="".join(errors[:1]))
+        return replace(
+            counterexample,
+            symptom=self._symptom(trial),
+            run=run,
+            error_line="".join(errors[:1]),
+            is_aged=is_aged(trial.schedule),
+        )
 
     def _is_duplicate(self, earlier: Counterexample, counterexample: Counterexample) -> bool:
         """Return whether a counterexample repeats an earlier finding's symptom.
@@ -372,7 +378,8 @@ class Search(TrialRunner):
         ]
         for finding in self.findings:
             summary = f"{finding.reason} ({finding.status})"
-            text = finding_text(self.scenario, finding.timeline, self.seed, summary, self.folder)
+            scenario = with_aged_volumes(self.scenario) if finding.is_aged else self.scenario
+            text = finding_text(scenario, finding.timeline, self.seed, summary, self.folder)
             RunDirectory(self.folder).write(finding.file, text)
             RunDirectory(self.folder).write(finding.report, upstream_report(finding, text, finding.run))
         self._save()

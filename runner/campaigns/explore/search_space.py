@@ -302,6 +302,11 @@ def rounds_of(schedule: Schedule) -> list[Schedule]:
     return [tuple(steps) for _, steps in groupby(schedule, lambda step: step.round)]
 
 
+def is_aged(schedule: Schedule) -> bool:
+    """Return whether a schedule needs volumes whose start-up files have reached the disk."""
+    return any(step.aged for step in schedule)
+
+
 def in_rounds(schedules: Sequence[Schedule]) -> Schedule:
     """Join schedules into one that runs them in turn."""
     return tuple(replace(step, round=number) for number, steps in enumerate(schedules) for step in steps)

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns import trial_records
-from runner.campaigns.explore.documents import trial_text
+from runner.campaigns.explore.documents import trial_text, with_aged_volumes
 from runner.campaigns.explore.findings import symptom_of
-from runner.campaigns.explore.search_space import Schedule, SearchSpace, rounds_of
+from runner.campaigns.explore.search_space import Schedule, SearchSpace, is_aged, rounds_of
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.gate.gate_file import shared_network
 from runner.campaigns.gate.tally import short_list
@@ -205,7 +205,8 @@ class TrialRunner:
         """Write a schedule's scenario file, and return the request to run it as trial ``number``."""
         file = self.folder / "schedules" / f"{number}.yaml"
         file.parent.mkdir(exist_ok=True)
-        file.write_text(trial_text(self.scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
+        scenario = with_aged_volumes(self.scenario) if is_aged(schedule) else self.scenario
+        file.write_text(trial_text(scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
         name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
         options = RunOptions(
             seed=self.seed, early="decided", name=name, allow_exec=self.allow_exec, skip_blind_spots=True

@@ -17,7 +17,7 @@ from runner.campaigns.explore.findings import Counterexample, symptom_of
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
-from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, rounds_of
+from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, choices_in, rounds_of
 from runner.campaigns.explore.upstream_report import error_lines, upstream_report
 from runner.judge.judge import judge
 from runner.records.verdict import FaultVerdict, Interval
@@ -79,7 +79,7 @@ def test_other_faults_overlap_a_long_outage_or_follow_its_end(space):
 def test_trials_use_random_fault_subsets_and_delay_most_power_losses(space):
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
-    trials = [trial for trial, _ in zip(queue.trials(6, 1), range(12), strict=False)]
+    trials = [trial for trial, _ in zip(queue.trials(3, 1), range(30), strict=False)]
     for trial in trials:
         plan, why = plan_timeline(store(), space.timeline(trial), 7)
         assert plan is not None, why
@@ -165,3 +165,16 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
     one = Scripted(load(MISSING).scenario, SearchSpace([KILL]), tmp_path, 7, note=lambda text: noted.set())
     one.breaks, one.tried = lambda steps, before: not noted.wait(30), Counter()
     assert one.run(most=1, within_s=None) is None
+
+
+@pytest.mark.parametrize("aged", [False, True])
+def test_an_aged_trial_and_its_finding_sync_the_volumes_after_the_start(tmp_path, aged):
+    runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)
+    runner.breaks, runner.tried = lambda steps, before: True, Counter()
+    schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)
+    runner._request(99, schedule)
+    [runner._failures[schedule]] = runner._run_schedules(iter([schedule]))
+    runner._record([], runner._finding(schedule, 3, 3, 0.0))
+    for file in (tmp_path / "schedules" / "99.yaml", tmp_path / "found.yaml"):
+        assert ("[sync, -f, $data]" in file.read_text()) == aged
+        assert not load(file).problems
