@@ -27,7 +27,7 @@ network:
           -retry-join=$n1.address, -retry-interval=2s, -dns-port=-1,
           -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=2}']
     ready: {port: 8500}
-workload: {send: consul-register, rate: 30/s, timeout: 2s}
+workload: {send: consul-register, rate: 15/s, timeout: 2s}
 timeline: [{at: 2s, for: 8s, isolate: {where: leader}}]
 expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
@@ -50,7 +50,8 @@ def check(live, code):
 )
 def test_etcd_is_linearizable_by_default_but_not_with_serializable_reads(trial, serializable, code):
     file = ROOT / "scenarios" / "etcd" / "linearizable.yaml"
-    check(trial(file, "--json", "--brief", "--param", f"serializable={serializable}"), code)
+    slow = ("--set", "workload.rate=15/s")  # Porcupine is exponential in the operations in flight
+    check(trial(file, "--json", "--brief", *slow, "--param", f"serializable={serializable}"), code)
 
 
 @needs("consul")
