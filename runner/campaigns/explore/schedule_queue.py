@@ -86,27 +86,32 @@ class ScheduleQueue:
         if any("at" in template for template in self._space.templates):
             max_rounds = 1  # a fixed start time counts from the start of the trial
         while True:
-            rounds: list[Schedule] = []
+            # Each trial uses its own subset of the default faults, and most trials age their volumes.
             self._left_out = self._random_subset() if self._space.defaults else set()
             self._ages_volumes = bool(self._space.defaults) and self._rng.random() < AGED_PROBABILITY
-            limit = min(
-                max_rounds, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale())
-            )
-            has_final = False
-            while len(rounds) < limit and (schedule := self._next(has_final=has_final)):
-                self._used += 1
-                used_names = {self._space.name(step) for steps in rounds for step in steps}
-                if used_names & set(map(self._space.name, schedule)) or (
-                    has_final and schedule in self._final
-                ):
-                    self.put_back([schedule])
-                    break
-                rounds.append(schedule)
-                has_final = has_final or schedule in self._final
+            growing_size = FIRST_TRIAL + self._used
+            affordable = self._budget.left(self._used, self._pace.scale())
+            rounds = self._fill_trial(min(max_rounds, growing_size, affordable))
             if not rounds:
                 return
+            # A schedule with a lasting effect runs last. Before it come those that wait for an aged network.
             rounds.sort(key=lambda steps: (steps in self._final, steps[0].aged))
             yield in_rounds([self._scaled(steps) for steps in rounds])
+
+    def _fill_trial(self, limit: float) -> list[Schedule]:
+        """Take up to ``limit`` schedules with distinct step names. At most one has a lasting effect."""
+        rounds: list[Schedule] = []
+        has_final = False
+        while len(rounds) < limit and (schedule := self._next(has_final=has_final)):
+            self._used += 1
+            used_names = {self._space.name(step) for steps in rounds for step in steps}
+            repeats_name = not used_names.isdisjoint(map(self._space.name, schedule))
+            if repeats_name or (has_final and schedule in self._final):
+                self.put_back([schedule])
+                break
+            rounds.append(schedule)
+            has_final = has_final or schedule in self._final
+        return rounds
 
     def _scaled(self, steps: Schedule) -> Schedule:
         """Stretch a schedule, unless that exceeds the scenario's limits. This draws no random number."""
