@@ -108,7 +108,7 @@ class Session:
         return remote
 
     def finish(self, outcome: Outcome) -> Outcome:
-        """Return the outcome, or raise it with the signal that was held back until the trials had healed."""
+        """Return the outcome, or raise it in a CampaignInterrupt if a signal stopped the trials."""
         if any(processes.is_signalled for processes in self._processes):
             raise CampaignInterrupt(outcome)
         return outcome

@@ -159,6 +159,7 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateRe
 
 
 def _pod_settings(loaded_gate: LoadedGate, cluster: InCluster, parallel: int) -> PodSettings:
+    """Return the settings of the Kubernetes pods that run a gate's trials."""
     from runner.campaigns.cluster.pod_pool import pod_settings
 
     assert loaded_gate.gate is not None

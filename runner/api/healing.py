@@ -67,6 +67,7 @@ def heal(
     agents = [
         agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
     ]
+    # An agent without a runner is an orphan. Stop each one; ``stop_agent`` returns whether that succeeded.
     still_running = [agent for agent in agents if agent.runner is None and not orphans.stop_agent(agent)]
     stopped = [agent for agent in agents if agent.runner is None and agent not in still_running]
     if path is None:
@@ -124,6 +125,7 @@ def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
 
 
 def _heal_each(folder: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealResult]]:
+    """Heal the runs' agent state, SSH hosts, clusters and deployments; yield each location's result."""
     yield from ((str(state), result) for state, result in state_directories.heal_within(folder, runs))
     for path, record in host_records.abandoned_records(folder, None):
         yield from ssh.heal_recorded(path, record, only_own=True).items()

@@ -41,6 +41,7 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
     __tracebackhide__ = True
     process = start(source, options, led=True)
     try:
+        # ``await_steady`` returns an error message, so an empty result means success.
         if not process.await_steady():
             with suppress(ControlError):
                 process.ask("begin")
@@ -119,6 +120,7 @@ class Network:
         faults = catalogue()
         if lasting is not None:
             step["for"] = duration(lasting)
+        # A fault that needs a duration lasts for the rest of the run, unless it is healed earlier.
         elif any(key in faults and not (faults[key].momentary or faults[key].stays) for key in step):
             step.setdefault("for", "rest")
         self._await_evidence()  # the new fault could hide the previous one's heal
@@ -257,6 +259,7 @@ class Network:
         while True:
             is_late, cpu_time_before = time.monotonic() > deadline, time.thread_time()
             gaps = evidence_gaps(index_of(self._journal)[0]).keys()
+            # Do not wait again for gaps on which an earlier call has already timed out.
             if gaps <= self._overdue_gaps or is_late:
                 self._overdue_gaps = set(gaps)
                 return
@@ -274,6 +277,7 @@ class Network:
         try:
             return self._process.ask(do, **fields)
         except ControlError as error:
+            # If the final heal has begun or the process has exited, the real cause is that the run is over.
             if index_of(self._journal)[0].heals or self._process.wait(0):
                 raise self._ended_error() from None
             raise (InputError if error.refused else RunError)(str(error)) from None

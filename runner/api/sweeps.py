@@ -137,6 +137,7 @@ def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     """Return a sweep's exit code, and why the sweep is incomplete. A spent time budget completes it."""
     is_budget_spent, results = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.results
     ended_by = scheduler.decision().invalid or ("" if is_budget_spent else scheduler.ended_by)
+    # Each combination (series) needs a conclusive trial; once the budget is spent, only those that ran do.
     conclusive = {result.trial.series for result in results if result.counts}
     required = (
         {result.trial.series for result in results}

@@ -107,6 +107,7 @@ def _load(request: TrialRequest) -> Scenario:
     content = Path(source) if isinstance(source, str) else source
     if request.network_only:
         keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
+        # Without these keys, the content is a bare network: wrap it in a minimal scenario.
         if keys and set(keys).isdisjoint({"seatrial", "network"}):
             content = {"seatrial": 1, "network": str(file.absolute()) if file else source}
     loaded = load(
@@ -141,6 +142,7 @@ def _warm_up() -> None:
         *(partial(_compile_template, f"{name}.html") for name in _TEMPLATES),
     ]
     for step in steps:
+        # Stop as soon as the request is readable on stdin.
         if select.select([0], [], [], 0)[0]:
             return
         step()

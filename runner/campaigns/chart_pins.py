@@ -82,6 +82,7 @@ class ChartPins:
         is_exact = (
             is_local(chart, Path(folder)) or _HAS_VERSION.fullmatch(chart) or _EXACT.fullmatch(requested)
         )
+        # Look up the current version only once, and never after trials have started (``_is_fixed``).
         if key not in self._versions and not (is_exact or self._is_fixed):
             self._versions[key] = Helm(deploy.within.seconds()).chart_metadata(chart, requested)["version"]
         return self._versions.get(key, "")

@@ -138,6 +138,7 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
 
 def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
     """Return why a trial's result contradicts its record or cannot be trusted, or an empty string."""
+    # The folder may reveal a violation that the record lacks; any other difference is a mismatch.
     if ending.outcome == result.outcome or (ending.outcome, result.outcome) == ("inconclusive", "violated"):
         is_edited = ending.edited and result.counts
         return f"{ending.edited[0]} changed while {attempt.trial} ran" if is_edited else ""
@@ -146,7 +147,12 @@ def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
 
 
 def _reclassify_failed_start(attempt: Attempt, result: Result) -> Result:
-    """Reclassify a trial that never reached the steady state, according to the network it ran on."""
+    """Reclassify a trial that never reached the steady state, according to the network it ran on.
+
+    Directly after a reset, a failed start is a violation. Otherwise it marks an existing network as
+    unhealthy.
+    """
+    # Earlier versions stored both flags, ``unhealthy`` and ``left_unhealthy``, with the result.
     if attempt.imported:
         return replace(result, unhealthy=attempt.imported[0], left_unhealthy=attempt.imported[1])
     if result.failed_start and attempt.after_reset:

@@ -43,7 +43,10 @@ class Sources:
         return {path: digest(path) for path in self._files} | self._image
 
     def changed(self, before: Mapping[str, str]) -> list[str]:
-        """Return the campaign inputs that differ from their recorded hashes."""
+        """Return the campaign inputs that differ from their recorded hashes.
+
+        ``before`` maps paths to hashes. If it is empty, nothing was recorded, and nothing counts as changed.
+        """
         now = self.hashes()
         return [name for name in {**before, **now} if before and before.get(name) != now.get(name)]
 

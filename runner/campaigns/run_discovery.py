@@ -124,6 +124,7 @@ def _search_folder(
     except OSError as error:
         discovered.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
+    # ``depth`` is the number of levels left to descend.
     for path in subfolders if depth else ():
         _search_folder(path, discovered, visited, campaign_results, depth - 1)
 

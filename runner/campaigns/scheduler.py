@@ -145,6 +145,7 @@ class CampaignScheduler:
             # Cancelled trials become pending again. Without any, the signal interrupted nothing.
             if waiting and not pool.running:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
+        # Offer the pending trials to the pool, and prestart a process if some must still wait.
         elif not self.ended_by:
             for trial in waiting:
                 if pool.has_room(network := self._series[trial.series].network_key):
@@ -154,6 +155,7 @@ class CampaignScheduler:
                 processes.prestart()
         if not pool.is_busy and (self.ended_by or processes.stopped or not waiting):
             return False
+        # Running trials are cancelled once they cannot matter, unless all trials were requested.
         if (is_settled or self.ended_by) and not self._run_all and not processes.stopped:
             processes.stop(DECISION_FINAL if is_settled else self.ended_by)
         return True

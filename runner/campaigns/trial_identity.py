@@ -160,7 +160,9 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
     ]
     if before.files is not None and after.files is not None:
         # Files that both trials ran as node programs are compared above.
-        programs_run = [{(p.name, p.sha256) for p in identity.programs} for identity in (before, after)]
+        programs_run = [
+            {(program.name, program.sha256) for program in identity.programs} for identity in (before, after)
+        ]
         file_sets = before.files, after.files
         compared = [
             {name for name, file in files.items() if (file.path, file.digest) in programs}
@@ -181,6 +183,8 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
     The programs of an existing network are known only after the next trial: compare that trial too.
     """
     now = of_scenario(scenario)
+    # Files that the trial wrote are outputs, so their current content is not a change. Older runs recorded no
+    # files; for local ones, hash the node programs again instead.
     if recorded.files is not None:
         outputs = {name: file for name, file in recorded.files.items() if file.is_output}
         now = replace(now, files={**(now.files or {}), **outputs})
@@ -193,15 +197,23 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
 def conflicts(one: Identity, other: Identity) -> list[str]:
     """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
     networks = [
-        {k: v for k, v in identity.settings.items() if k.startswith("network.")} for identity in (one, other)
+        {setting: value for setting, value in identity.settings.items() if setting.startswith("network.")}
+        for identity in (one, other)
     ]
-    setups = [{k: v for k, v in side.items() if k.startswith("network.setup")} for side in networks]
+    setups = [
+        {setting: value for setting, value in side.items() if setting.startswith("network.setup")}
+        for side in networks
+    ]
     if all(setups) and setups[0] != setups[1]:
         return []  # different set-up steps may build different programs at one path
     programs = [one.programs, other.programs]
+    # On different networks, compare only programs of the same name, regardless of their node groups.
     if networks[0] != networks[1]:
-        names = {p.name for p in one.programs} & {p.name for p in other.programs}
-        programs = [tuple(replace(p, group="") for p in side if p.name in names) for side in programs]
+        names = {program.name for program in one.programs} & {program.name for program in other.programs}
+        programs = [
+            tuple(replace(program, group="") for program in side if program.name in names)
+            for side in programs
+        ]
     first, second = (
         {file.path: file for file in (identity.files or {}).values()} for identity in (one, other)
     )
@@ -256,6 +268,7 @@ def _is_input(versions: Sequence[InputFile]) -> bool:
         return False  # the folder's hash covers added and removed files
     if not any(file.is_output for file in versions):
         return True
+    # One trial changed it. It still counts if it is a file that the other trial did not write.
     return versions[0].kind != "folder" and not all(file.written for file in versions)
 
 
@@ -264,9 +277,11 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
     if not before or not after or before == after:
         return
     removed, added = _only_in(before, after), _only_in(after, before)
-    shared_names = {p.name for p in before} & {p.name for p in after}
+    shared_names = {program.name for program in before} & {program.name for program in after}
     # A child that only one trial saw is a short-lived helper, such as a health check.
-    if (removed and added) or any(not p.child or p.name in shared_names for p in (*removed, *added)):
+    if (removed and added) or any(
+        not program.child or program.name in shared_names for program in (*removed, *added)
+    ):
         old_names, new_names = (
             ", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, added)
         )
@@ -275,8 +290,10 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
 
 def _only_in(programs: Sequence[Program], others: Sequence[Program]) -> list[Program]:
     """Return the programs that ``others`` lacks, compared by group and by hash, or else by name."""
-    other_keys = {(p.group, p.sha256 or p.name) for p in others}
-    return [p for p in programs if (p.group, p.sha256 or p.name) not in other_keys]
+    other_keys = {(program.group, program.sha256 or program.name) for program in others}
+    return [
+        program for program in programs if (program.group, program.sha256 or program.name) not in other_keys
+    ]
 
 
 def _relative(files: Sequence[InputFile], home: str) -> dict[str, InputFile]:
@@ -334,8 +351,10 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
             if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
                 programs = list(map(_program, event["programs"]))
                 # A process that has just exited, or a container that is restarting, has no hash.
-                hashed_groups = {p.group for p in programs if p.sha256}
-                return tuple(p for p in programs if p.sha256 or p.group not in hashed_groups)
+                hashed_groups = {program.group for program in programs if program.sha256}
+                return tuple(
+                    program for program in programs if program.sha256 or program.group not in hashed_groups
+                )
     return ()
 
 

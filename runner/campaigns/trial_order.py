@@ -27,23 +27,33 @@ def remaining_trials(
 
     With ``whole``, a series that has already passed still gets its remaining trials.
     """
-    inconclusive_count = sum(not r.counts and not r.unhealthy for r in results)
+    inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
     replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())
     ordered: list[tuple[float, int, GateTrial]] = []
     for position, tally in enumerate(tallies):
         name = tally.series.name
-        series_results = [r for r in results if r.trial.series == name and not r.unhealthy]
-        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(r.counts for r in series_results):
+        series_results = [
+            result for result in results if result.trial.series == name and not result.unhealthy
+        ]
+        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(
+            result.counts for result in series_results
+        ):
             continue
+        # A series that has passed needs no more trials with faults, unless other rules use them.
         has_passed = tally.passes and gate.rules.depends_only_on_counts and not whole
         for undisturbed, required in ((True, gate.undisturbed), (False, 0 if has_passed else tally.wanted)):
-            tried = [r for r in series_results if r.trial.undisturbed == undisturbed]
-            done = sum(r.counts for r in tried) if replaces_inconclusive else len(tried)
-            running_numbers = {t.number for t in running if (t.series, t.undisturbed) == (name, undisturbed)}
+            tried = [result for result in series_results if result.trial.undisturbed == undisturbed]
+            # While the allowance lasts, inconclusive trials do not count as done, and so are replaced.
+            done = sum(result.counts for result in tried) if replaces_inconclusive else len(tried)
+            running_numbers = {
+                running_trial.number
+                for running_trial in running
+                if (running_trial.series, running_trial.undisturbed) == (name, undisturbed)
+            }
             used_numbers = {
-                r.trial.number
-                for r in results
-                if (r.trial.series, r.trial.undisturbed) == (name, undisturbed)
+                result.trial.number
+                for result in results
+                if (result.trial.series, result.trial.undisturbed) == (name, undisturbed)
             }
             next_number = max(running_numbers | used_numbers, default=0) + 1
             for index in range(done + len(running_numbers), required):

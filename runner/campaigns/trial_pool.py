@@ -78,6 +78,7 @@ class TrialPool:
         self._started = [entry.attempt for entry in self.history.entries.values()]
         self._used = {attempt.network for attempt in self._started}
         trial_records.create(self.folder, self._started)
+        # Check the last trial on each network. If it has no recorded end, it may still hold the lease.
         for entry in {e.attempt.network: e for e in self.history.entries.values()}.values():
             if entry.attempt.ending is None and not entry.result.ended:
                 self._await_lease(entry.attempt.trial, entry.attempt.network)
@@ -96,6 +97,7 @@ class TrialPool:
         """
         if not self.has_room(network):
             return False
+        # Records imported from earlier versions name no network, so any network may have been used.
         is_used = network and (network in self._used or any(a.imported for a in self._started))
         if self.sources and (changed := self.sources.changed(resume.first_sources(self._started))):
             self.failure = f"{short_list(changed)} changed after the first trial; restore it to resume"
@@ -187,6 +189,7 @@ class TrialPool:
                 nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier),
             )
             self._close(attempt, ending)
+        # A negative code means that a signal killed the trial, so it could not release its lease.
         if ended.code < 0 and not cancelled:
             self._await_lease(attempt.trial, network)
         if code == NOT_HEALED:

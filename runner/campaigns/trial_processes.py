@@ -125,6 +125,7 @@ class Processes(Generic[Key]):
         self.is_signalled = False
 
     def __enter__(self) -> Self:
+        # Only the main thread can install signal handlers.
         for number in STOP_SIGNALS if threading.current_thread() is threading.main_thread() else ():
             self._previous_handlers[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
         self._check_cancel()
@@ -161,6 +162,7 @@ class Processes(Generic[Key]):
             self.prestart()
             child, self._spare = self._spare, None
             assert child is not None
+            # Running children are keyed by their pidfd, ``ended``.
             child.key, self._running[child.ended] = trial, child
             task = {**request.to_json(), "events": child.events and child.events.write_fd}
             assert child.process.stdin is not None
@@ -224,6 +226,7 @@ class Processes(Generic[Key]):
         """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
         with self._signals_deferred():
             child = _spawn(argv, subprocess.DEVNULL, folder, events, keep)
+            # Running children are keyed by their pidfd, ``ended``.
             child.key, self._running[child.ended] = key, child
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:

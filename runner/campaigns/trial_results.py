@@ -53,6 +53,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
             is_unreadable=inspection.is_damaged,
         )
     violated, unchecked = examine(directory, verdict, never, complete=end_reason in ("plan", "end"))
+    # ``is_down``: the network, not Seatrial, ended the run. Without an end event, the verdict decides.
     if end_reason:
         is_down = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
     else:
@@ -65,9 +66,11 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         verdict.exit_code,
         verdict.reasons,
         {
-            e.name: Recovery(e.recovery_s if e.verdict == "held" else None, e.within_s)
-            for e in verdict.expectations
-            if e.phase == "after" and e.verdict != "unknown"
+            expectation.name: Recovery(
+                expectation.recovery_s if expectation.verdict == "held" else None, expectation.within_s
+            )
+            for expectation in verdict.expectations
+            if expectation.phase == "after" and expectation.verdict != "unknown"
         },
         violated,
         _is_unhealthy(verdict),
@@ -154,9 +157,16 @@ def _verdict(directory: RunDirectory) -> Verdict:
     """Read the verdict; without one, a violation in the journal still counts. Raises OSError, ValueError."""
     try:
         verdict = Verdict.from_json(read_json(directory.verdict))
-        times = [verdict.sampled_s, *(t for e in verdict.expectations for t in (e.recovery_s, e.within_s))]
+        times = [
+            verdict.sampled_s,
+            *(
+                seconds
+                for expectation in verdict.expectations
+                for seconds in (expectation.recovery_s, expectation.within_s)
+            ),
+        ]
         if verdict.verdict not in get_args(Outcome) or not all(
-            isinstance(t, int | float | None) for t in times
+            isinstance(seconds, int | float | None) for seconds in times
         ):
             raise VerdictError("the verdict is damaged")
         return verdict

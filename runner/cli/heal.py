@@ -82,6 +82,7 @@ def _describe(result: HealReport) -> list[str]:
     for group, error in result.groups.items():
         lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
     lines += [line for item in result.folders.items() for line in _describe_state_folder(*item)]
+    # A report is true if nothing is left to heal.
     if result and not (
         result.ended or result.groups or any(healed.undone for healed in result.folders.values())
     ):

@@ -71,5 +71,6 @@ def import_(
         hint,
         json=json,
     )
+    # The JSON document already contains the notes.
     for note in () if json else translation.notes:
         console.note(clean(f"note: {note}"))

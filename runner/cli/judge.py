@@ -52,6 +52,7 @@ def judge(
 
     folder = inputs.run_folder(run)
     journal = Reader(folder / "journal.jsonl")
+    # Passing None for ``allow_exec`` neither executes predicate files nor refuses external programs.
     loaded_scenario = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
     if scenario:
         [loaded_scenario] = inputs.load(

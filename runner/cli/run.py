@@ -175,6 +175,7 @@ def run(
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)
+    # None: a dry run executes nothing, so external programs need no permission.
     allowed = None if dry_run and not allow_exec else allow_exec
     scenarios = inputs.load(files, network=network, params=param, sets=sets, allow_exec=allowed)
     inputs.require_plannable(zip(files, scenarios, strict=True), seed)

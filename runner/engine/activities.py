@@ -130,6 +130,7 @@ class Activities:
 
         self._process.open(on_opened)
         self._wait(is_interrupted)
+        # The activities are checked one by one, and only if the worker opened without a problem.
         for kind, activity in [] if problems else activities:
             if not is_interrupted():
                 self._process.ask("check", partial(on_checked, kind, activity), CHECK_S, activity=activity)
@@ -203,6 +204,7 @@ class Activities:
         self._requests.poll()
         now = self._live.clock.now()
         for probe in self._probes:
+            # ``asked`` is the send time of the probe's request in flight, if there is one.
             if probe.asked is None and now >= probe.due:
                 # The next due time stays on the probe's grid; missed polls are skipped.
                 probe.asked, probe.due = now, now + EVERY_S - (now - probe.due) % EVERY_S
@@ -286,6 +288,7 @@ class Activities:
     def _undo_requests(self) -> list[str]:
         """Undo the unfinished ``request`` steps of a network that outlives the run; describe those left."""
         live, requests, network = self._live, self._requests, self._scenario.network
+        # A network that Seatrial started or deployed ends with the run, so it needs no undo.
         if driver_keys(network.driver).starts_nodes or network.deploy:
             requests.close()
             return []

@@ -59,6 +59,7 @@ class AdminRequests:
         deadline = time.monotonic() + request.timeout_s
         try:
             responses = self._fetch(request, nodes, request.timeout_s)
+            # Only an operation that does not change the nodes' stake is retried.
             while request.operation and request.new_stake is None:
                 failed = [node for node in nodes if _has_failed(request, responses[node])]
                 remaining_s = deadline - time.monotonic() - RETRY_S
@@ -142,6 +143,7 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
     ):
         return "error in the response"
     result = reply.get("result", reply) if isinstance(reply, dict) else reply
+    # A result of false is a refusal, unless the call switches something off and returns the new state.
     if result is False:
         return "" if _switches_off(request) else "the request was declined"
     if _is_error(body, rpc=request.rpc is not None) or _is_error(json.dumps(result)) or _is_rejected(result):

@@ -166,14 +166,17 @@ class AgentEvents:
         """Update state from a node or host event, and journal the event."""
         name = event["event"]
         is_clean_exit = name in ("exited", "crashed") and event.get("code") == 0
+        # A node that an admin request told to leave is expected to exit.
         if is_clean_exit and self._live.activities.has_left(event["node"]):
             event = {**event, "expected": True}
+        # Record the time of the latest start or resume (``risen``), and how long a due restart took.
         if name in ("started", "resumed"):
             self.risen = self._run_time(event["at"])
             if (since := self._restart_due_since.pop(event["node"], None)) is not None:
                 self._longest_restart_delay_s = max(
                     self._longest_restart_delay_s, min(self.risen - since, LONGEST_WAIT_S)
                 )
+        # A ``place`` event reports where a node runs; the node is alive if the event lists PIDs.
         if name in ("started", "exited", "place"):
             self._set_alive(event, bool(event["pids"]) if name == "place" else name == "started")
         elif name == "down":
@@ -209,6 +212,7 @@ class AgentEvents:
     def _on_link_changed(self, event: Mapping[str, Any]) -> None:
         """Handle the loss or recovery of the connection to a host's agent."""
         live = self._live
+        # ``back`` is the time of the reconnection; it is None while the host is unreachable.
         if event["back"] is None:
             self.lost.add(event["host"])
         else:

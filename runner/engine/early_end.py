@@ -47,6 +47,7 @@ class EarlyEnd:
             return ""
         self._next = now + self._every_s
         pending = self._watch.pending(now)
+        # A violation can be final only for an ``always`` expectation or in a window that has closed.
         violated = [
             status
             for status in pending
@@ -60,6 +61,7 @@ class EarlyEnd:
         are_windows_finished = not unopened_windows and all(
             status.state in ("held", "closed") for status in recovery_windows
         )
+        # Only the mode ``decided`` may end a run that has no violation.
         are_faults_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
         if not violated and not (are_windows_finished and are_faults_over):
             return ""

@@ -31,6 +31,7 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
 
 def _occurrence_end(occurrence: PlannedOccurrence) -> float:
     """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
+    # ``beside`` marks an activity, and ``awaited`` an occurrence whose end is not known yet.
     if occurrence.awaited and occurrence.fault.beside:
         return occurrence.start_s + occurrence.fault.longest_wait_s() + RESULT_GRACE_S
     return occurrence.start_s if occurrence.end_s is None else occurrence.end_s

@@ -29,7 +29,11 @@ class HealContext(EventLoop, Protocol):
 
 
 def heal(live: HealContext) -> list[str]:
-    """Heal the network as soon as its agents are reachable; describe anything left unhealed."""
+    """Heal the network as soon as its agents are reachable; describe anything left unhealed.
+
+    ``link.awaited`` has the disconnected hosts that may still return. The heal is repeated until none is
+    left.
+    """
     link, unhealed = live.driver.link, list[str]()
     while _can_continue(live):
         try:
@@ -82,6 +86,7 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     """Return whether to keep observing, ``since_s`` seconds after the heal."""
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
+    # ``sampled`` is the time of the last sample, and ``risen`` that of the last node start or resume.
     awaits_sample_of_started_node = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
     return since_s < MIN_OBSERVATION_S or (
         (live.reachability.busy or awaits_sample_of_started_node) and since_s < MEASURED_WITHIN_S

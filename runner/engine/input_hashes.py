@@ -138,6 +138,8 @@ class InputHashes:
         """Add to ``inputs.json`` which files changed during the run."""
         current_files = self._read()
         for path, file in (current_files | self.files).items():
+            # A program that changed is marked as replaced. Other files are marked as written, and also as
+            # rewritten if their content stayed the same.
             if path in current_files and current_files[path].kind == "program":
                 self.files[path] = replace(file, replaced=current_files[path].digest != file.digest)
             else:

@@ -302,6 +302,7 @@ class LiveRun:
         """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
         time_limit_s = self._timeout_s = timeout_s or self._limit("time") or inf
         max_sample_gap_s = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
+        # ``seen`` is the arrival time of the last sample; the gap before the first one counts from now.
         self.agent_events.seen = self.clock.now()
         while not self._ended:
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
@@ -324,6 +325,7 @@ class LiveRun:
                 self.if_reachable(self._tick)
         self._timeout_s = inf
         self._set_quiet(False)
+        # Re-read the nodes' blocks after a complete run, or if a step timed out after all faults had healed.
         if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
 
@@ -331,6 +333,7 @@ class LiveRun:
         """Do the periodic work: renew the lease, poll readiness, follow moved nodes, and advance the run."""
         self.lease.renew_if_due()
         self.readiness.poll()
+        # A node has moved to another host, which must be told to observe it.
         if self.agent_events.moved:
             self.lease.renew()
             self._start_observing()
@@ -384,7 +387,9 @@ class LiveRun:
             if self.is_abandoned:
                 return
             overdue_s -= self._extension.seconds(self.clock.now())
+        # Nodes that are still starting extend the run, by at most ``_start_wait_s``.
         is_over = overdue_s >= 0 and not (overdue_s < self._start_wait_s and self.watch.awaits_start)
+        # An externally controlled (``led``) run is ended by its client instead.
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")
@@ -409,6 +414,7 @@ class LiveRun:
             self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, cancel_at_s))
         elif result.abort or result.unmet:
             ends = [occurrence.last_s for occurrence in self.scheduler.plan.occurrences]
+            # The run has stalled if the step gave up waiting after the last fault had ended.
             if result.step and ends and not self._ended:
                 self.stalled = max(ends) < self.clock.timeline()
             self.end("abort", result.abort or result.unmet)
@@ -492,7 +498,11 @@ class LiveRun:
 
     @property
     def is_abandoned(self) -> bool:
-        """Whether the run ends because of a signal, a timeout or an error, so that no backlog is awaited."""
+        """Whether the run ends because of a signal, a timeout or an error, so that no backlog is awaited.
+
+        A run that ended before its steady state also counts. A finished run whose network is kept
+        (``followed`` is set) does not.
+        """
         if self.followed is not None:
             return False
         has_failed = self._ended and self.ended_by in ("interrupt", "timeout", "error")
@@ -545,7 +555,10 @@ class LiveRun:
         return leftovers
 
     def finish(self, left: list[str], *, kept: bool) -> None:
-        """Journal what the teardown revealed, and how the run ended."""
+        """Journal what the teardown revealed, and how the run ended.
+
+        ``left`` describes what could not be healed or removed, and ``kept`` is whether the network stays up.
+        """
         self.journal_containers()
         emit(self.write, HealedEvent, left=left)
         end_reason, detail = self._end_reason

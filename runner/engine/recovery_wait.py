@@ -39,7 +39,7 @@ class RecoveryWait:
         ]
 
     def check(self, now: float) -> tuple[bool, str]:
-        """Return whether the network has recovered, and why it no longer can."""
+        """Return whether the network has recovered and, if a recovery deadline was missed, the reason."""
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
         self.unmet = next((recovery.last.reason for recovery in waiting if recovery.hold.start is None), "")
         for recovery in waiting:

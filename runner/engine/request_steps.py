@@ -62,6 +62,8 @@ class RequestSteps:
         self._requests.deliver_results()
         now = self._live.clock.now()
         for undo in self._pending_undos:
+            # ``due`` is infinite while a request is in flight. At the end of the run, no undo waits for its
+            # time.
             if undo.due <= now or (self._is_ending and undo.due < inf):
                 undo.due, undo.attempts = inf, undo.attempts + 1
                 self._send(undo.occurrence, undo.request, undo.nodes, partial(self._on_undo_result, undo))
@@ -106,6 +108,7 @@ class RequestSteps:
             callback(reply)
 
         journal_membership(done=False)
+        # ``left`` has the nodes that were told to leave, until a later membership change brings them back.
         self.left.update(nodes if request.leaves else ())
         self._requests.send(request, nodes, on_result)
 

@@ -108,6 +108,7 @@ def run_scenario(
     """
     if not options.allow_exec and (forbidden := exec_problems(scenario)):
         return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
+    # Custom predicates were not loaded with the scenario; load it again, now that ``allow_exec`` is known.
     if scenario.unavailable:
         loaded = load(scenario.resolved, file=scenario.file, allow_exec=options.allow_exec)
         if loaded.scenario is None or loaded.scenario.unavailable:
@@ -161,6 +162,7 @@ def run_scenario(
         inputs.record_end(directory)
         live.finish(leftovers + rollback_failures, kept=keeps_network)
         verdict = judge(live.judged, live.record)
+        # The deployment was kept in case the run failed. It held, so remove it and judge any late events.
         if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
             leftovers += live.deployment.remove()  # its teardown can still fail
             if live.journal_containers():

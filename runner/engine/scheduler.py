@@ -106,6 +106,7 @@ class Scheduler:
         if message == self._last_message and not self._pending_callbacks:
             return
         pending = [self._sent[key] for key in self._received_keys - self._started]
+        # Replacing a change that is about to start could apply it twice.
         if any(change.at_s <= now + GUARD_S for change in pending):
             return
         # A change that is due carries the full state, so no resend is needed then.
@@ -137,6 +138,7 @@ class Scheduler:
     def affects(self, node: str) -> bool:
         """Return whether any active condition affects a node."""
         state = self.model.describe()
+        # Link conditions list their nodes in ``blocks``; all other parts of the state are keyed by node.
         link_conditions = [state.pop(part, None) or {} for part in link_condition_kinds()]
         return any(node in part for part in state.values()) or any(
             node in block for part in link_conditions for block in part.get("blocks", ())

@@ -58,6 +58,7 @@ class SteadyStateWait:
         live = self._live
         now = live.clock.now()
         fail_on_exited_nodes(live)
+        # Time spent waiting for workloads does not count against the steady state's deadline.
         if self._warming_since is not None:
             self._warm_up_s += now - self._warming_since
         state = live.watch.steady(now - self._warm_up_s)

@@ -111,7 +111,9 @@ class Triggers:
         Return the resulting plan, and the reason if the step can never start (otherwise an empty string).
         """
         opens_s = planning.opens_at(plan, step.name, self.genesis_s())
+        # A repeating step may wait only to choose its next occurrence's targets, shortly before it starts.
         redraws_targets = step.name in plan.next_draws
+        # These anchors name a protocol boundary, such as an epoch, which is counted from the genesis time.
         if step.at is not None and step.at.anchor in ("next", "nth") and not redraws_targets:
             if self.genesis_s() is None:
                 return plan, self._await_genesis(step.name, now)
@@ -127,6 +129,7 @@ class Triggers:
             if step.name not in self._recovered_at:
                 return plan, unmet
             opens_s = max(opens_s, self._recovered_at[step.name])
+        # No condition is left to wait for, so the step starts at its time.
         if step.when is None or redraws_targets:
             if self._awaits_graph(step, now):
                 return plan, ""

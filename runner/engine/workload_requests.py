@@ -117,6 +117,9 @@ class WorkloadRequests:
 
         ``of`` gives each stream's first request number. Blocks are read from height ``start`` even if another
         host has read them, because detecting duplicates takes the whole chain.
+
+        In the result, ``streams`` send the writes, ``walks`` search for them block by block, ``finds`` look
+        them up by key, and ``reads`` read them while the workload runs.
         """
         load, nodes = sending.load, set(nodes)
         senders = [name for name in sending.senders if name in nodes]

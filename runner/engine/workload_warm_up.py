@@ -38,7 +38,12 @@ class WarmUp:
         return any(nodes for nodes in self._awaiting_rejection.values()) or bool(self._awaiting_written_key)
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Update the warm-up state from a workload event."""
+        """Update the warm-up state from a workload event.
+
+        ``load`` events show which senders get responses; a timeout is no response. ``found`` and
+        ``load_control`` events report the self-tests: a lookup must find a written key, and reject one that
+        was never sent.
+        """
         if event["event"] == "load" and self.ready is None:
             for node, update in event["nodes"].items():
                 self._acknowledged |= bool(update.get("acked"))

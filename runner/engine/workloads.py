@@ -151,6 +151,7 @@ class WorkloadController:
 
     def begin(self, zero: float) -> None:
         """Start the workloads unless they are running. Raises LinkError, NetworkError."""
+        # The loop is empty if the workloads have been started already.
         for load in self._loads if not self._running_by_id else ():
             workload = RunningWorkload(
                 load,
@@ -167,7 +168,11 @@ class WorkloadController:
             self._start_streams(workload, workload.nodes, {})
 
     def _create_warm_up(self, workload: RunningWorkload) -> WarmUp:
-        """Create the warm-up of a workload, leaving out the nodes that start later."""
+        """Create the warm-up of a workload, leaving out the nodes that start later.
+
+        ``controls`` maps each lookup (``read``, ``find``) to the nodes at which it must reject a key that was
+        never sent.
+        """
         load = workload.load
         late_nodes = {
             node for group in self._live.driver.network.groups if group.waits for node in group.members
@@ -260,6 +265,8 @@ class WorkloadController:
             return
         warm_up = self._warm_ups[workload.load.name]
         warm_up.handle_event(event)
+        # Collect the acknowledged writes for the read-back, and for relaying if the workload is split across
+        # hosts or hand-overs. Note nodes that reject the credentials, so that those are refreshed.
         if event["event"] == "load":
             is_split = workload.several_hosts or len(workload.ids) > 1
             for node, update in event["nodes"].items():

@@ -132,8 +132,10 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
     content.runs = tuple(_runs(path)) if is_gate else (".",)
     run_metadata: list[dict[str, Any]] = []
     for name, is_file in _entries(path, ""):
+        # A compressed journal is listed and hashed as if it were uncompressed.
         if name.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / name.removesuffix(".xz")):
             name = name.removesuffix(".xz")
+        # Schema 0 covers only the core files. Later schemas cover every regular file that is not hidden.
         is_covered = is_file and (known is None or known.schema_ > 0) and "/." not in f"/{name}"
         if is_covered or _is_core(name) or (known is not None and name in known.files):
             _hash_file(content, name, run_metadata)
@@ -314,6 +316,7 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
     """Extract a journal's scenario, machine and programs, keyed as in ``Manifest``."""
     metadata: dict[str, Any] = {"scenarios": [], "programs": [], "machines": []}
     while line := journal.readline(MAX_BYTES):
+        # Most lines are samples, so check the start of a line before parsing it.
         name = next((n for n in ("run", "programs") if f'"event":"{n}"'.encode() in line[:120]), None)
         if name is None:
             continue

@@ -40,6 +40,7 @@ def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: P
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
         return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended
+    # A resume may replace the definition, but keeps a copy that must match the manifest's hash.
     if top_name == state.DEFINITION:
         replaced_definitions = (
             manifest.read_bounded(file) or b"" for file in path.glob(state.REPLACED.format("*"))

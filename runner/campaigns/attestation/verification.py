@@ -107,6 +107,7 @@ def verify_results(
         if not all(map(found.files.get, (journal, scenario, verdict))) or {journal, scenario} & set(changed):
             continue
         difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
+        # Only runs of earlier versions lack ``inputs.json``.
         if difference and (is_serious or f"{prefix}inputs.json" in found.files):
             yield Finding(verdict, "untrue", difference)
         elif difference:
@@ -122,6 +123,7 @@ def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list
 
 
 def _run_of(name: str) -> str:
+    """Return the ``trials/RUN`` folder that contains a gate's file, or "" if there is none."""
     return "/".join(name.split("/")[:2]) if name.startswith(f"{gates.TRIALS}/") else ""
 
 
@@ -153,8 +155,11 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
 
 def _comparable_results(verdict: Verdict) -> dict[str, Any]:
     """Return the result of each expectation and fault, without reasons, which vary by version."""
-    results: dict[str, Any] = {e.name: (e.verdict, _rounded(e.recovery_s)) for e in verdict.expectations}
-    return results | {f"fault {f.name}": (f.effective, f.healed) for f in verdict.faults}
+    results: dict[str, Any] = {
+        expectation.name: (expectation.verdict, _rounded(expectation.recovery_s))
+        for expectation in verdict.expectations
+    }
+    return results | {f"fault {fault.name}": (fault.effective, fault.healed) for fault in verdict.faults}
 
 
 def _rounded(seconds: float | None) -> float | None:
@@ -225,5 +230,7 @@ def _verify_coverage(
 
 def _comparable_fields(result: Result) -> tuple[Any, ...]:
     """Return the fields of a result that must be equal in ``gate.json`` and in the trial's folder."""
-    recovered = {n: (_rounded(r.seconds), r.within_s) for n, r in result.recoveries.items()}
+    recovered = {
+        name: (_rounded(recovery.seconds), recovery.within_s) for name, recovery in result.recoveries.items()
+    }
     return result.outcome, recovered, result.broken

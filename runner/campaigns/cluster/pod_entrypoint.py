@@ -115,6 +115,7 @@ def _run() -> int:
             sys.stdout.buffer.write(line)
             sys.stdout.buffer.flush()
     code = child.wait()
+    # After recording the exit code, keep the pod alive until the result is downloaded or has expired.
     _write_exit_code(code)
     signal.signal(signal.SIGTERM, lambda signum, frame: DOWNLOADED.touch())
     deadline = time.monotonic() + KEPT_S
@@ -138,6 +139,7 @@ def _serve() -> None:
     """Keep the pod alive for a gate's trials. On SIGTERM, wait for a running trial to heal."""
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     KEEP_ALIVE.touch()
+    # A running trial, or a touch of the keep-alive file, moves the deadline to ``KEPT_S`` from now.
     last_keep_alive_ns, deadline = 0, 0.0
     try:
         while (
@@ -185,6 +187,7 @@ def _run_from_stdin() -> None:
                 poll.unregister(0)
             child.send_signal(signal.SIGTERM)
             continue
+        # Nothing happened within the interval: send a blank line to keep the connection open.
         with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin
             os.write(1, b"\n")
     _write_exit_code(child.wait())

@@ -113,8 +113,9 @@ def pod_settings(
     if not clusters and not (context and image):
         raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
     pod_context, namespace = next(iter(clusters), (context, agent_namespace({})))
-    has_own_networks = any(not s.shares for s in gate.series)
-    max_parallel = gate.trials() if has_own_networks else len({s.shares for s in gate.series})
+    # Trials that share an existing network (``shares``) run serially, so one pod per network suffices.
+    has_own_networks = any(not series.shares for series in gate.series)
+    max_parallel = gate.trials() if has_own_networks else len({series.shares for series in gate.series})
     cluster, deploy = (
         Cluster(pod_context),
         next(filter(None, map(namespace_deployment, scenarios.values())), None),
@@ -228,6 +229,7 @@ class PodPool(TrialProcesses):
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return finished trials, waiting up to ``within_s`` for the first."""
         ended = super().wait(0)
+        # After a stop, or with every pod lost, no queued trial can start: report each as aborted.
         if self.stopped or len(self._lost_pods) == self._settings.count:
             reason = NOT_STARTED if self.stopped else next(iter(self._lost_pods.values()))
             while not self._tasks.empty():

@@ -64,11 +64,11 @@ def read(path: Path) -> Baseline:
     path = path.parent if path.name == folder.FILE and path.exists() else path
     if any((path / folder.TRIALS).glob("*/")):
         gate_state = state.load(path)
-        tallies = {t.series.name: t for t in gate_state.decision.tallies}
+        tallies = {tally.series.name: tally for tally in gate_state.decision.tallies}
         return Baseline(
             _name(path, gate_state.decision.answer),
-            {name: t.recoveries for name, t in tallies.items()},
-            {name: t.identity for name, t in tallies.items()},
+            {name: tally.recoveries for name, tally in tallies.items()},
+            {name: tally.identity for name, tally in tallies.items()},
             gate_state.decision.invalid and f"the baseline is unusable: {gate_state.decision.invalid}",
         )
     stored = folder.read(path)
@@ -76,7 +76,12 @@ def read(path: Path) -> Baseline:
     problem = stored.invalid and f"the baseline is unusable: {stored.invalid}"
     if not stored.identities:
         problem = "the baseline's gate.json does not record its inputs; give the folder with its trials"
-    recoveries = {n: recoveries_of([r for r in stored.results if r.trial.series == n]) for n in names}
+    recoveries = {
+        series_name: recoveries_of(
+            [result for result in stored.results if result.trial.series == series_name]
+        )
+        for series_name in names
+    }
     return Baseline(_name(path, stored.answer), recoveries, stored.identities, problem)
 
 

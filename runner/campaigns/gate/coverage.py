@@ -16,7 +16,7 @@ from runner.reports.formatting import count
 
 def _held(results: Iterable[Result]) -> list[Result]:
     """Return the held trials that had faults. Only those have blind spots that matter."""
-    return [r for r in results if r.held and not r.trial.undisturbed]
+    return [result for result in results if result.held and not result.trial.undisturbed]
 
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
@@ -26,11 +26,13 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
         series_spots = [spot for spot in spots if spot["scenario"] == name]
         rule.failures += [f"{name} would miss {text}" for text in not_checked(series_spots)]
-    if unanalysed := [str(r.trial) for r in held_results if defect not in r.covered]:
+    if unanalysed := [str(result.trial) for result in held_results if defect not in result.covered]:
         rule.gaps.append(f"the blind spots of {short_list(unanalysed)} were not analysed")
-    series_with_held_trial = {r.trial.series for r in held_results}
+    series_with_held_trial = {result.trial.series for result in held_results}
     rule.gaps += [
-        f"{t.series.name}: no trial held" for t in tallies if t.series.name not in series_with_held_trial
+        f"{tally.series.name}: no trial held"
+        for tally in tallies
+        if tally.series.name not in series_with_held_trial
     ]
     if held_results:
         rule.support.append(f"would have been caught in {count(len(held_results), 'held trial')}")
@@ -48,6 +50,7 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
             merged_entry["nodes"] = (
                 sorted({*merged_entry["nodes"], *spot.nodes}) if merged_entry["nodes"] and spot.nodes else []
             )
+    # A blind spot at all times and nodes makes the narrower ones of that scenario and defect redundant.
     always_blind = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
     return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in always_blind]
 
@@ -56,11 +59,13 @@ def to_json(results: Sequence[Result]) -> dict[str, Any]:
     """Return the keys of ``gate.json`` on blind spots, and on incidents that no verdict counted."""
     return {
         "blind_spots": blind_spots(results),
-        "not_analysed": [*dict.fromkeys(r.trial.series for r in _held(results) if r.blind_spots is None)],
+        "not_analysed": [
+            *dict.fromkeys(result.trial.series for result in _held(results) if result.blind_spots is None)
+        ],
         "incidents": [
-            {"trial": str(r.trial), **asdict(incident), "nodes": list(incident.nodes)}
-            for r in results
-            if r.outcome != "violated"
-            for incident in r.incidents
+            {"trial": str(result.trial), **asdict(incident), "nodes": list(incident.nodes)}
+            for result in results
+            if result.outcome != "violated"
+            for incident in result.incidents
         ],
     }

@@ -79,7 +79,10 @@ def _conclude(
         return "cannot tell", [text for rule in checked_rules for text in rule.gaps] or [
             "no conclusive trial"
         ]
-    held, conclusive = sum(t.held for t in tallies), sum(t.held + t.violated for t in tallies)
+    held, conclusive = (
+        sum(tally.held for tally in tallies),
+        sum(tally.held + tally.violated for tally in tallies),
+    )
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
     return "launch", [f"{held} of {conclusive} trials held{never_clause}", *caveats]

@@ -96,7 +96,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         "sha256": gate.sha256,
         "pass": _rules_to_json(gate.rules),
         "undisturbed": gate.undisturbed,
-        "series": [{**_series_to_json(s), "shares": s.network_key} for s in gate.series],
+        "series": [{**_series_to_json(series), "shares": series.network_key} for series in gate.series],
     }
 
 
@@ -104,16 +104,16 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
     """Build a gate from its stored definition or ``gate.json``. Call this inside ``open_json``."""
     series = tuple(
         Series(
-            str(s["name"]),
-            str(s["scenario"]),
-            int(s["wanted"]),
-            values=dict(s["values"]),
-            shares=str(s.get("shares", "")),
-            ignores=tuple(s.get("ignores", ())),
-            partial=tuple(s.get("partial", ())),
-            has_faults=bool(s.get("has_faults", True)),
+            str(entry["name"]),
+            str(entry["scenario"]),
+            int(entry["wanted"]),
+            values=dict(entry["values"]),
+            shares=str(entry.get("shares", "")),
+            ignores=tuple(entry.get("ignores", ())),
+            partial=tuple(entry.get("partial", ())),
+            has_faults=bool(entry.get("has_faults", True)),
         )
-        for s in data["series"]
+        for entry in data["series"]
     )
     return Gate(
         str(data["gate"]),
@@ -140,7 +140,7 @@ def to_json(
         "invalid": decision.invalid,
         "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
         **coverage.to_json(results),
-        "series": [_tally_to_json(t) for t in decision.tallies],
+        "series": [_tally_to_json(tally) for tally in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],
     }
@@ -250,8 +250,16 @@ def read(path: Path) -> StoredGate:
             str(data["answer"]),
             bool(data["over"]),
             tuple(map(records.from_json, data["trials"])),
-            any(r.get("slower") for s in data["series"] for r in s["recoveries"].values()),
-            {s["name"]: Identity.from_json(s["inputs"]) for s in data["series"] if "inputs" in s},
+            any(
+                recovery.get("slower")
+                for series in data["series"]
+                for recovery in series["recoveries"].values()
+            ),
+            {
+                series["name"]: Identity.from_json(series["inputs"])
+                for series in data["series"]
+                if "inputs" in series
+            },
             str(data.get("ended_by", "")),
             str(data.get("invalid", "")),
         )

@@ -361,6 +361,7 @@ class _Reader:
         """Load the scenario of a ``scenarios`` entry and build its series. On errors, report them."""
         file = _absolute_path(self._folder, item.file)
         raw_scenario = _raw_scenario(file)
+        # Precedence: ``--network``, the entry's network, the scenario's own, then the gate's default.
         network = item.network or ("" if "network" in raw_scenario else self._fields.network)
         network_path = self._network or (_absolute_path(self._folder, network) if network else "")
         overrides = {
@@ -473,7 +474,7 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
 
 
 def _reset_problems(gate: Gate, report: Report) -> list[Problem]:
-    """Return a problem if the reset command is needed but cannot run on this machine."""
+    """Report a reset command that is needed but cannot run here; return the report's problems."""
     if gate.reset is None or not any(s.shares for s in gate.series):
         return []
     if reason := network_reset.missing(gate.reset, gate.folder):

@@ -22,13 +22,13 @@ _INVARIANTS = frozenset({"no_conflict", "never_back", "no_crash", "log"})
 
 def checked_predicates(scenario: Scenario) -> set[str]:
     """Return the names of the predicates in a scenario's expectations."""
-    return {p.predicate.name for e in scenario.expect for p in parts_of(e.that)}
+    return {part.predicate.name for expectation in scenario.expect for part in parts_of(expectation.that)}
 
 
 def parts_of(that: That) -> list[Named]:
     """Return the named predicates in a condition."""
     if isinstance(that, All):
-        return [p for part in that.parts for p in parts_of(part)]
+        return [named for part in that.parts for named in parts_of(part)]
     if isinstance(that, Not):
         return parts_of(that.inner)
     return [that] if isinstance(that, Named) else []
@@ -45,7 +45,12 @@ def windowed_predicates(scenario: Scenario) -> set[str]:
 
 def _always_checked(scenario: Scenario) -> set[str]:
     """Return the names of the predicates in ``always`` expectations."""
-    return {p.predicate.name for e in scenario.expect if e.phase == "always" for p in parts_of(e.that)}
+    return {
+        part.predicate.name
+        for expectation in scenario.expect
+        if expectation.phase == "always"
+        for part in parts_of(expectation.that)
+    }
 
 
 def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
@@ -94,9 +99,11 @@ def _results(
     scenario: Scenario, run: RunDirectory, verdict: Verdict, never: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     """Yield each predicate with its results. Members of a list that did not hold are judged separately."""
+    # Invariants that the scenario checks only in a window are judged again over the whole trial.
     widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
     separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
     expectation_names = {e.name for e in scenario.expect}
+    # If the trial held, so did all its expectations, and only the widened invariants need judging.
     for expectation in () if verdict.verdict == "held" else scenario.expect:
         if verdict.undisturbed and expectation.phase == "during":
             continue
@@ -104,6 +111,7 @@ def _results(
         members = _members(expectation.that)
         for member in members:
             for name in {part.predicate.name for part in parts_of(member)} & set(never):
+                # The stored result applies to this member only if it is the sole member, or if all held.
                 if len(members) == 1 or stored_results == {"held"}:
                     yield from ((name, result) for result in stored_results)
                 else:
@@ -120,16 +128,17 @@ def _results(
 def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[str]:
     """Return the results of an expectation; each occurrence of a repeated step is ``NAME (STEP)``."""
     return {
-        e.verdict
-        for e in verdict.expectations
-        if e.name == name or (e.name.startswith(f"{name} (") and e.name not in names)
+        expectation.verdict
+        for expectation in verdict.expectations
+        if expectation.name == name
+        or (expectation.name.startswith(f"{name} (") and expectation.name not in names)
     } or {"unknown"}
 
 
 def _members(expression: That) -> list[That]:
     """Flatten a list. A negation stays whole: ``not: {log: …}`` is violated when the line appears."""
     return (
-        [m for part in expression.parts for m in _members(part)]
+        [member for part in expression.parts for member in _members(part)]
         if isinstance(expression, All)
         else [expression]
     )

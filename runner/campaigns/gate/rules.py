@@ -54,7 +54,7 @@ class Rule:
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that enough trials of each series held."""
     rule = Rule("held", caveats=without_faults(gate.series))
-    if brief_count := sum(r.held and r.ended == "decided" for r in results):
+    if brief_count := sum(result.held and result.ended == "decided" for result in results):
         rule.caveats.append(f"'brief' ended {count(brief_count, 'trial')} early: {BRIEF}")
     for tally in tallies:
         name, conclusive, allowed = (
@@ -62,7 +62,11 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             tally.held + tally.violated,
             gate.rules.allowed_failures(tally.wanted),
         )
-        crashed = [r for r in results if r.trial.series == name and r.crashed_at_start and not r.counts]
+        crashed = [
+            result
+            for result in results
+            if result.trial.series == name and result.crashed_at_start and not result.counts
+        ]
         if crashed and tally.passes is not False and tally.violated + len(crashed) > allowed:
             # Replacing such trials would hide a release that starts only most of the time.
             first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
@@ -98,26 +102,26 @@ def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
 
 def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that no trial violated a predicate, and that every conclusive trial checked it to its end."""
-    rule = Rule(f"never {name}", caveats=partly_checked(name, (t.series for t in tallies)))
-    if violating_trials := [str(r.trial) for r in results if name in r.broken]:
+    rule = Rule(f"never {name}", caveats=partly_checked(name, (tally.series for tally in tallies)))
+    if violating_trials := [str(result.trial) for result in results if name in result.broken]:
         rule.failures.append(f"'{name}' must never be violated, and was in {short_list(violating_trials)}")
-    unchecked_series = [t.series.name for t in tallies if name in t.series.ignores]
-    counted = [r for r in results if r.counts and r.trial.series not in unchecked_series]
-    if unchecked := [str(r.trial) for r in counted if name in r.unchecked]:
+    unchecked_series = [tally.series.name for tally in tallies if name in tally.series.ignores]
+    counted = [result for result in results if result.counts and result.trial.series not in unchecked_series]
+    if unchecked := [str(result.trial) for result in counted if name in result.unchecked]:
         rule.gaps.append(
             f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
         )
     if name == "no_crash":  # the allowance for inconclusive trials must not excuse a possible crash
         rule.gaps += [
-            f"a node exited unexpectedly in {r.trial}, or its journal is incomplete: "
-            f"{'; '.join(r.reasons[:1])}"
-            for r in results
-            if r.may_have_crashed and not r.counts and r.trial.series not in unchecked_series
+            f"a node exited unexpectedly in {result.trial}, or its journal is incomplete: "
+            f"{'; '.join(result.reasons[:1])}"
+            for result in results
+            if result.may_have_crashed and not result.counts and result.trial.series not in unchecked_series
         ]
-    rule.gaps += [_describe_incomplete(t) for t in tallies if not t.is_complete]
+    rule.gaps += [_describe_incomplete(tally) for tally in tallies if not tally.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
-    if brief_count := sum(r.ended == "decided" for r in counted):
+    if brief_count := sum(result.ended == "decided" for result in counted):
         rule.notes.append(
             f"an earlier version of Seatrial ended {count(brief_count, 'trial')} early ('brief')"
         )
@@ -128,7 +132,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
 
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
-    inconclusive_results = [r for r in results if not r.counts and not r.unhealthy]
+    inconclusive_results = [result for result in results if not result.counts and not result.unhealthy]
     allowed = gate.rules.allowed_inconclusive(gate.trials())
     text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {allowed} allowed"
     if len(inconclusive_results) <= allowed:
@@ -160,7 +164,10 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
 def journals(results: Sequence[Result]) -> Rule:
     """Report the inconclusive trials whose journal cannot be read, which no allowance may excuse."""
     text = "its journal is damaged or missing, and may have shown a violation"
-    return Rule("journals", gaps=[f"{r.trial}: {text}" for r in results if r.is_unreadable and not r.counts])
+    return Rule(
+        "journals",
+        gaps=[f"{result.trial}: {text}" for result in results if result.is_unreadable and not result.counts],
+    )
 
 
 def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) -> Rule:
@@ -227,29 +234,32 @@ def _describe_change(comparison: Comparison) -> str:
 def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that all conclusive trials ran one release, and those of a series one scenario."""
     rule = Rule(INPUTS)
-    reference = {t.series.name: t.identity for t in tallies}
-    counted = [r for r in results if r.counts and r.trial.series in reference]
-    for r in counted:
-        expected, actual = reference[r.trial.series], r.identity
-        if r.failed_start and set(actual.programs) <= set(expected.programs):
+    reference = {tally.series.name: tally.identity for tally in tallies}
+    # Compare each conclusive trial with its series' reference inputs, then the series with each other.
+    counted = [result for result in results if result.counts and result.trial.series in reference]
+    for result in counted:
+        expected, actual = reference[result.trial.series], result.identity
+        if result.failed_start and set(actual.programs) <= set(expected.programs):
             actual = replace(actual, programs=())  # some nodes never ran
         if changes := differences(expected, actual):
             rule.gaps.append(
-                f"{r.trial} ran with other inputs than the scenario's other trials: {short_list(changes)}"
+                f"{result.trial} ran with other inputs than the scenario's other trials: "
+                f"{short_list(changes)}"
             )
-        if changes := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
-            rule.gaps.append(f"{short_list(changes)} changed while {r.trial} ran")
+        if changes := [name for name, file in (result.identity.files or {}).items() if file.replaced]:
+            rule.gaps.append(f"{short_list(changes)} changed while {result.trial} ran")
     # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
-    distinct_tallies = {(t.series.shares, t.identity.contents()): t for t in tallies}
+    distinct_tallies = {(tally.series.shares, tally.identity.contents()): tally for tally in tallies}
     for first, second in combinations(distinct_tallies.values(), 2):
         if first.series.shares == second.series.shares and (
             changes := conflicts(first.identity, second.identity)
         ):
             names = f"{first.series.name} and {second.series.name}"
             rule.gaps.append(f"{names} ran with different inputs: {short_list(changes)}")
-    unidentified = [r for r in counted if r.held and not r.identity.programs]
-    if missing := [str(r.trial) for r in unidentified if r.identity.files is not None]:
+    unidentified = [result for result in counted if result.held and not result.identity.programs]
+    if missing := [str(result.trial) for result in unidentified if result.identity.files is not None]:
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
+    # If only an interpreter is known, the rule cannot pass. It applies only if it has found a problem.
     if interpreter_only := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
         rule.applies = bool(rule.gaps)
         rule.caveats.append(
@@ -258,7 +268,7 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
             "detected; name its script or folder in the node command"
         )
     elif counted:
-        programs = sorted({str(p) for identity in reference.values() for p in identity.programs})
+        programs = sorted({str(program) for identity in reference.values() for program in identity.programs})
         release = ", ".join(programs) or "programs not recorded"
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
     return rule
@@ -267,8 +277,13 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
 def records(gate: Gate, results: Sequence[Result], problems: Sequence[str]) -> Rule:
     """Check that every started trial is accounted for."""
     names = {series.name for series in gate.series}
-    strays = [r.run for r in results if r.trial.series not in names and r.outcome == "violated"]
-    gaps = [*problems, *(f"run {run} was violated, but is not counted for any scenario" for run in strays)]
+    uncounted_violations = [
+        result.run for result in results if result.trial.series not in names and result.outcome == "violated"
+    ]
+    gaps = [
+        *problems,
+        *(f"run {run} was violated, but is not counted for any scenario" for run in uncounted_violations),
+    ]
     return Rule(RECORDS, gaps=gaps, support=["every started trial is accounted for"])
 
 

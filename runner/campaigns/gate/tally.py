@@ -46,13 +46,13 @@ class Tally:
 
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
     """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline."""
-    faulted = [r for r in own if not r.trial.undisturbed]
-    controls = [r for r in own if r.trial.undisturbed]
-    held = sum(r.held for r in faulted)
-    violated = sum(r.counts and not r.held for r in faulted)
+    faulted = [result for result in own if not result.trial.undisturbed]
+    controls = [result for result in own if result.trial.undisturbed]
+    held = sum(result.held for result in faulted)
+    violated = sum(result.counts and not result.held for result in faulted)
     allowed_failures = gate.rules.allowed_failures(series.times)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
-    resolution_s = max((r.sampled_s for r in faulted if r.counts), default=0.0)
+    resolution_s = max((result.sampled_s for result in faulted if result.counts), default=0.0)
     slower_limit = math.inf if gate.rules.slower is None else gate.rules.slower
     baseline_times: Mapping[str, Sequence[float]] = {}
     if baseline and not incomparable(baseline, series.name, identity):
@@ -61,12 +61,16 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         series,
         held,
         violated,
-        sum(not r.counts and not r.unhealthy for r in faulted),
-        sum(r.unhealthy for r in own),
+        sum(not result.counts and not result.unhealthy for result in faulted),
+        sum(result.unhealthy for result in own),
         series.times,
+        # ``passes``: None while the remaining trials can still decide either way.
         False if violated > allowed_failures else True if held >= series.times - allowed_failures else None,
         wilson_interval(held, held + violated),
-        (sum(r.held for r in controls), sum(r.counts and not r.held for r in controls)),
+        (
+            sum(result.held for result in controls),
+            sum(result.counts and not result.held for result in controls),
+        ),
         recoveries,
         {
             name: compare(times, baseline_times[name], slower=slower_limit, exact_s=resolution_s)
@@ -92,13 +96,15 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
 
 def identity_of(results: Sequence[Result]) -> Identity:
     """Return the most completely recorded inputs (scenario, files, programs) of a conclusive trial."""
-    identities = [r.identity for r in results if r.counts and not r.failed_start]
+    identities = [result.identity for result in results if result.counts and not result.failed_start]
     most_complete = max(
         identities,
         key=lambda identity: (bool(identity.programs), identity.files is not None),
         default=Identity(),
     )
-    return with_outputs(most_complete, [r.identity for r in results if r.counts or r.began])
+    return with_outputs(
+        most_complete, [result.identity for result in results if result.counts or result.began]
+    )
 
 
 def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:

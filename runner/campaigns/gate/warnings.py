@@ -29,28 +29,32 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
 
     ``scenarios`` is keyed by series. ``has_network`` is whether the file has a ``network`` key.
     """
-    if has_network and not any(s.network for s in gate.series):
+    if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
-    if gate.reset and not any(s.shares for s in gate.series):
+    if gate.reset and not any(series.shares for series in gate.series):
         yield "'reset' is not used: each trial starts a network of its own"
     for name in gate.rules.never:
-        if unchecked_series := [s.name for s in gate.series if name in s.ignores]:
+        if unchecked_series := [series.name for series in gate.series if name in series.ignores]:
             yield f"'never' predicate '{name}' is not checked by {', '.join(unchecked_series)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
-    if gate.brief and any(set(gate.rules.never) <= set(s.ignores) for s in gate.series):
+    if gate.brief and any(set(gate.rules.never) <= set(series.ignores) for series in gate.series):
         yield f"with 'brief', {BRIEF}"
     if gate.brief and (
-        full_length := [s.name for s in gate.series if set(gate.rules.never) - set(s.ignores)]
+        full_length := [series.name for series in gate.series if set(gate.rules.never) - set(series.ignores)]
     ):
         yield f"'brief' is not used for {short_list(full_length)}: the 'never' rule needs full-length trials"
     if gate.rules.slower is None:
         return
-    with_recovery = [s for s in gate.series if any(e.phase == "after" for e in scenarios[s.name].expect)]
+    with_recovery = [
+        series
+        for series in gate.series
+        if any(expectation.phase == "after" for expectation in scenarios[series.name].expect)
+    ]
     outcome = "with a baseline, the gate cannot launch"
     if not with_recovery:
         yield f"'slower' has no recovery time to compare: {outcome}. Add an 'after' expectation"
-    if with_few_trials := [s.name for s in with_recovery if s.times < MIN_TRIALS]:
+    if with_few_trials := [series.name for series in with_recovery if series.times < MIN_TRIALS]:
         yield (
             f"'slower' has too few trials of {short_list(with_few_trials)}: "
             f"{outcome}. Set 'times' to {MIN_TRIALS} or more"

@@ -18,7 +18,11 @@ class AlertDeduplicator:
         self._deferred: list[Event] = []
 
     def __call__(self, event: Event) -> None:
-        """Process an event of the current trial, whose last event is ``exit``."""
+        """Process an event of the current trial, whose last event is ``exit``.
+
+        If the previous trial never reached the steady state, events are withheld until this one does. Those
+        still withheld at ``exit`` are dropped.
+        """
         self._steady |= event["event"] == "steady"
         self._deferred.append(event)
         if self._steady or not self._unhealthy:

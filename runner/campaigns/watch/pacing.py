@@ -55,7 +55,7 @@ class Pace:
 
 def estimated_duration_s(past: Sequence[HistoryEntry], series: str) -> float:
     """Estimate a trial's duration as the longest of its series so far."""
-    return max((p.result.took_s for p in past if p.result.trial.series == series), default=HEAL_S)
+    return max((entry.result.took_s for entry in past if entry.result.trial.series == series), default=HEAL_S)
 
 
 def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTrial:
@@ -64,7 +64,10 @@ def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTr
     A trial that found the network unhealthy is repeated.
     """
     trial_counts = {
-        s.name: sum(p.result.trial.series == s.name and not p.result.unhealthy for p in past) for s in series
+        candidate.name: sum(
+            entry.result.trial.series == candidate.name and not entry.result.unhealthy for entry in past
+        )
+        for candidate in series
     }
-    chosen = min(series, key=lambda s: trial_counts[s.name] / s.times)
+    chosen = min(series, key=lambda candidate: trial_counts[candidate.name] / candidate.times)
     return GateTrial(chosen.name, trial_counts[chosen.name] + 1)

@@ -49,9 +49,12 @@ class Retention:
         ``free`` is the free disk space in bytes, which must fit one more trial.
         """
         limit = float("inf") if self.most_bytes is None else self.most_bytes
-        if sum(s.size for s in stored) <= limit and free >= required_bytes(stored):
+        if sum(stored_run.size for stored_run in stored) <= limit and free >= required_bytes(stored):
             return ""
-        return min((s.run for s in stored if s.size and not s.is_packed), default="")
+        return min(
+            (stored_run.run for stored_run in stored if stored_run.size and not stored_run.is_packed),
+            default="",
+        )
 
     def to_drop(self, stored: Iterable[StoredRun], now: datetime) -> list[str]:
         """Return the runs to prune: all expired ones, then enough to meet the size limit.
@@ -59,14 +62,17 @@ class Retention:
         For the size limit, idle runs go first, then the oldest.
         """
         cutoff = None if self.most_s is None else now - timedelta(seconds=self.most_s)
-        prunable = [s for s in stored if s.size]
-        dropped = [s for s in prunable if cutoff and s.ended < cutoff]
-        remaining = sorted((s for s in prunable if s not in dropped), key=lambda s: (not s.is_idle, s.run))
-        used_bytes = sum(s.size for s in remaining)
+        prunable = [stored_run for stored_run in stored if stored_run.size]
+        dropped = [stored_run for stored_run in prunable if cutoff and stored_run.ended < cutoff]
+        remaining = sorted(
+            (stored_run for stored_run in prunable if stored_run not in dropped),
+            key=lambda stored_run: (not stored_run.is_idle, stored_run.run),
+        )
+        used_bytes = sum(stored_run.size for stored_run in remaining)
         while remaining and self.most_bytes is not None and used_bytes > self.most_bytes:
             dropped.append(remaining.pop(0))
             used_bytes -= dropped[-1].size
-        return [s.run for s in dropped]
+        return [stored_run.run for stored_run in dropped]
 
 
 KEEP_ALL = Retention()

@@ -130,16 +130,16 @@ class WatchScheduler:
         """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial."""
         if not result.counts:
             return ()
-        series, now = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
+        series, current = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
         if series not in self._inputs:
             runs = [
-                p.result.run
-                for p in self._history.past
-                if p.result.counts and p.result.trial.series == series
+                entry.result.run
+                for entry in self._history.past
+                if entry.result.counts and entry.result.trial.series == series
             ]
-            self._inputs[series] = trial_identity.of_run(self._history.trials / runs[-1]) if runs else now
-        before, self._inputs[series] = self._inputs[series], now
-        return tuple(trial_identity.differences(before, now))
+            self._inputs[series] = trial_identity.of_run(self._history.trials / runs[-1]) if runs else current
+        before, self._inputs[series] = self._inputs[series], current
+        return tuple(trial_identity.differences(before, current))
 
     def _wait(self, until: datetime, processes: TrialProcesses) -> None:
         """Sleep until a wall-clock time, or until a signal arrives."""
@@ -170,6 +170,7 @@ class WatchScheduler:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
         elif pool.processes.stopped and not result.counts:
             return  # cancelled: the trial runs again on resume
+        # A trial that quiet hours cut short says nothing about the network's health.
         if is_shortened and result.outcome == "inconclusive" and result.took_s >= available_s:
             result = replace(result, unhealthy=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")

@@ -58,6 +58,7 @@ class TrialOptions:
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
     """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
+    # Manifests are written only with ``--evidence`` or ``--sign``.
     for result in done if options.evidence else ():
         folder = result.directory or options.out / str((result.verdict or {}).get("run", ""))
         if result.verdict is not None and folder.is_dir():

@@ -20,6 +20,7 @@ def require_injectable(plan: Plan, new_steps: Collection[str], network: Network)
             raise RequestRefused(f"'{step.kind}' {_REFUSAL}")
         if step.fault.beside:
             raise RequestRefused(f"an activity {_REFUSAL}")
+    # A local node gets its own disk device, or I/O interception, only when the network starts.
     if network.driver == "local":
         lacks_device = any(
             needed and not network.disks.get(node) for node, needed in faulted_disks(plan).items()

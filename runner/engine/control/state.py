@@ -39,7 +39,11 @@ class RunControl:
         return self._begins_at is not None
 
     def tolerates_unsteady(self, now: float) -> bool:
-        """Return whether the loss of a previously reached steady state is tolerated at ``now``."""
+        """Return whether the loss of a previously reached steady state is tolerated at ``now``.
+
+        Only an externally controlled (``led``) run tolerates it: until its client sends ``begin``, and for
+        ``STEADY_AGAIN_TIMEOUT_S`` after that.
+        """
         if not self.led or not self.was_steady:
             return False
         return self._begins_at is None or now < self._begins_at + STEADY_AGAIN_TIMEOUT_S

@@ -84,6 +84,7 @@ class TimelineRequests:
         used_names = {step.name for step in plan.scenario.timeline}
         used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
+        # ``whose`` is the ID of a client session, and ``present`` maps each open session to its steps.
         session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
         if session_steps is None:
             raise RequestRefused("the experiment is over")
@@ -132,6 +133,7 @@ class TimelineRequests:
                 ),
                 None,
             )
+            # The step is active once the agents have reported a state change at its start time.
             change = history.line.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
             if occurrence is not None and change is not None:
                 reply(journal_entries.fault_started_reply(occurrence, change, live.clock))
@@ -225,6 +227,7 @@ class TimelineRequests:
         def try_reply() -> bool:
             history = live.watch.history
             ends = [end for name in ended_names if (end := history.occurrences[name].end) is not None]
+            # A fault has ended once the agents have reported a state change at its end time.
             if all(history.line.near(end, TIME_TOLERANCE_S) for end in ends):
                 reply({"healed": ended_names})
                 return True
@@ -235,6 +238,7 @@ class TimelineRequests:
     def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
         live = self._live
+        # After an externally controlled (``led``) run has ended, use the plan that it executed.
         plan = live.followed if live.followed is not None and live.run_control.led else live.scheduler.plan
         expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.load_document(
@@ -287,6 +291,7 @@ class TimelineRequests:
             if held_since and snapshot is not None and snapshot.t - held_since[0] >= hold_s:
                 reply({"verdict": "held", "reason": result.reason})
                 return True
+            # Past the deadline, keep waiting only if the condition became true in time and still is.
             if now > requested_at + within_s and not (
                 held_since and held_since[0] <= requested_at + within_s
             ):

@@ -18,6 +18,7 @@ _CONTROLLERS = {"starve_cpu": CPU, "starve_memory": MEMORY, "disk_rate": IO}
 
 def controller_warnings(plan: Plan) -> tuple[str, ...]:
     """Return a warning for each step that this machine cannot execute."""
+    # ``here`` is true if the driver's nodes run on this machine.
     if not driver_keys(plan.scenario.network.driver).here:
         return ()
     required = (

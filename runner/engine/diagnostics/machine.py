@@ -185,6 +185,7 @@ def _check_cgroups() -> Capability:
     remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
     labels = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
     Owner.claim()
+    # ``works`` returns None if the controller can be used, and otherwise the reason why not.
     errors = {controller: works(controller) for controller in labels}
     working = [labels[controller] for controller, error in errors.items() if error is None]
     problems = [f"{labels[controller]}: {error}" for controller, error in errors.items() if error is not None]

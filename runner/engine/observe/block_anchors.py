@@ -39,6 +39,7 @@ class Anchors:
         """Keep the node's block from before the fault ``name``."""
         self._anchors.pop(name, None)
         ended = [fault_name for fault_name, anchor in self._anchors.items() if not anchor.fault_active]
+        # At the limit, drop the second oldest anchor among those whose fault has ended.
         if len(self._anchors) >= MAX_ANCHORS and ended[1:]:
             del self._anchors[ended[1]]  # 'after: faults' needs the first fault's anchor
         self._anchors[name] = _Anchor(point, t, attempts=1) if self._watched else _Anchor(point, inf)
@@ -57,7 +58,10 @@ class Anchors:
         self._reschedule()
 
     def check(self, points: Iterable[Point], sent: float) -> list[Point]:
-        """Compare a response's blocks with the pre-fault blocks due for a check; return those unchanged."""
+        """Compare a response's blocks with the pre-fault blocks due for a check; return those unchanged.
+
+        ``points`` are (height, hash) pairs, and ``sent`` is when their request was sent.
+        """
         hashes, confirmed = dict(points), []
         for anchor in self._anchors.values():
             height, digest = anchor.point

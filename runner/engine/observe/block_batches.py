@@ -32,11 +32,13 @@ class BlockBatches:
 
     def saw_tip(self, height: int) -> None:
         """Record that the node's tip has moved to a height."""
+        # At the first tip, choose a sample of older blocks, which a deep reorg would replace.
         if self._old_heights is None:
             top = (height - 1) // STRIDE * STRIDE  # nodes that start at similar heights read the same ones
             self._old_heights = [top - offset for offset in OLD_OFFSETS if top > offset]
         if self._first_tip is None:
             self._first_tip = height
+        # After a small advance, queue every height since the previous tip. After any other move, start over.
         if self._tips and 0 < height - self._tips[-1] <= MAX_SKIPPED:
             self._height_below_recent, self._recent_heights = (
                 self._tips[0],

@@ -37,6 +37,7 @@ def audit(
         for fact, chain in record.chains.items():
             if chain.lookup is not None:
                 by_fact.setdefault(fact, {})[node] = chain
+    # Nodes of one layer have comparable heights, so they are all audited at the same heights.
     audits: dict[str, _NodeAudit] = {}
     for fact, chains in by_fact.items():
         for layer in by_layer(chains):
@@ -45,6 +46,7 @@ def audit(
                 f"{node}/{fact}": _NodeAudit(chain, common_heights, records[node].why)
                 for node, chain in layer.items()
             }
+    # Each round requests one height per node and fact, until no audit has a height left.
     while heights := {
         key: next_height
         for key, node_audit in audits.items()
@@ -88,6 +90,7 @@ class _NodeAudit:
     def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
         assert chain.lookup is not None
         self._fact, self._query, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
+        # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
         self._heights = [
             height for height in heights if chain.reached is not None and height <= chain.reached

@@ -53,7 +53,12 @@ class EmptySlots:
         return self._controls[0][1][0] if self._controls else None
 
     def add_result(self, height: int, result: Lookup) -> int | None:
-        """Take the result of a query; return the height that it proves empty, if any."""
+        """Take the result of a query; return the height that it proves empty, if any.
+
+        An absent block starts a series of control queries, each with an expected result. The slot is proved
+        empty once all have passed. The series is abandoned if the block appears after all, or if a control
+        fails at each of its candidate heights.
+        """
         if not self._controls:
             if result == "absent":
                 self._start_verification(height)

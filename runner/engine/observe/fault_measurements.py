@@ -129,6 +129,7 @@ class Measurements:
         until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
         healed = self._ending and not change.model.describe()
         self._phase_jobs = []
+        # Of the previous phase's jobs, keep only the quick ones that are almost due.
         self._quick_jobs = [entry for entry in self._quick_jobs if entry[0] <= now + BEFORE_END_S]
         phase = Phase(plan, change, now, next_s, until, healed)
         for kind in self._kinds:

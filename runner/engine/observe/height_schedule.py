@@ -45,6 +45,7 @@ class CommonHeights:
             return {}
         sorted_tips = sorted(tips.values())
         self._round_number += 1
+        # Rounds alternate between the lowest tip and the median tip as the next height to compare.
         common_height = sorted_tips[0] if self._round_number % 2 else sorted_tips[(len(sorted_tips) - 1) // 2]
         if common_height not in self._heights:
             self._heights.append(common_height)
@@ -59,6 +60,7 @@ class CommonHeights:
             unreported = [
                 height for height in self._heights if height <= tip and height not in reported.get(node, ())
             ]
+            # Re-read a former tip in every second round, or whenever no common height is outstanding.
             if node in self._former_tips and (not unreported or self._round_number % 2 == 0):
                 chosen[node] = self._former_tips.pop(node)
             elif unreported:
@@ -98,7 +100,12 @@ class HeightSchedule:
     def _heights(
         self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float
     ) -> Iterator[tuple[QueryState | None, int | None]]:
-        """Yield queries with a height each; a later height for the same query takes precedence."""
+        """Yield queries with a height each; a later height for the same query takes precedence.
+
+        A node's ``lookup`` is its main query by height, and ``spare`` one that only re-reads known blocks.
+        Re-reads and empty-slot checks come first. Nodes whose main query is still free get a common height,
+        at which they can be compared.
+        """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
             chain.lookup is chain.spare and not chain.awaits_reread(t + REPEAT_S) for chain in chains.values()

@@ -32,6 +32,7 @@ class LoggedValues:
         ``skipped`` means that the agent dropped earlier lines of this query.
         """
         values = {name: value for name, value in found.items() if self._source.get(name) is query}
+        # Facts are derived only if the line provided at least one value.
         for derived_query in self._derived if values else ():
             # Inputs from different lines may belong to different blocks, so only whole lines are used.
             absent = self._source.keys() - values.keys()

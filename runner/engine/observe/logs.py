@@ -76,6 +76,7 @@ class LogFollower:
         fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
         if self._keeps_excerpts:
             fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // len(logs))
+        # Nodes that were running before the trial have older log lines, which must be skipped.
         if self._attached:
             fields["from"] = "end" if self._followed is None else "undated"
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())

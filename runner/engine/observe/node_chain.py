@@ -64,6 +64,7 @@ class NodeChain:
             self._point = point
             if self._tracer is not None:
                 self._tracer.saw_tip((point[0], point[1]), t)
+        # Without a query for the tip block, the ``height`` fact gives the tip.
         tip = (point[0] if isinstance(point, list) else None) if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.reached:
@@ -71,6 +72,8 @@ class NodeChain:
             self.slots.saw_tip(self.tip)
             if self._batch:
                 self._batches.saw_tip(self.tip)
+        # ``asked`` is the height that a query requested, and ``fresh`` has the blocks of its latest response.
+        # Heights that are proved to be empty slots are added to those blocks as ``EMPTY``.
         batch = {query.asked: query.result(self.fact) for query in self._batch if query.asked is not None}
         empty_heights = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
@@ -91,7 +94,11 @@ class NodeChain:
         return self.anchors.due <= t or self._tracer is not None
 
     def confirmed(self, t: float) -> list[Point]:
-        """Return the blocks that the sample at ``t`` read again and found unchanged."""
+        """Return the blocks that the sample at ``t`` read again and found unchanged.
+
+        Both the reorg tracer (former tips) and the anchors (pre-fault blocks) check the responses. Responses
+        that were requested as one batch go to the tracer together.
+        """
         confirmed: set[Point] = set()
         if self._tracer and (batch := [query for query in self._batch if query.asked is not None]):
             points = [point for query in batch for point in query.points(self.fact)]

@@ -89,14 +89,17 @@ class QueryState:
         if outcome is None:
             return self._on_missed_poll()
         self._missed_polls, self.heard = 0, True
+        # A response that is older than the sample carries its own send time, which the journal must state.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
         self.dated = self.always_dated or sent_at is not None
         if self.question.about is not None:
+            # A query by height: record the requested height. Status 404 means that there is no such block.
             self.asked, self._absent = (
                 _height_as_int(sample.get("asked", {}).get(key)),
                 outcome == "status 404",
             )
+        # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
         if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
             self._set_status(None, limit_reason)
         elif outcome is True or (self.question.observer.tells_errors and outcome.startswith("status")):
@@ -111,12 +114,16 @@ class QueryState:
 
     @property
     def failed(self) -> bool:
-        """Whether there is no usable response, or only one with an error."""
+        """Whether there is no usable response, or only one with an error.
+
+        The error is that of the reading, the last item of ``_parsed``.
+        """
         return not self.answers or bool(self._parsed and self._parsed[2].error)
 
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
+        # For a query that is not by height, take all blocks of the parsed reading, and the tip.
         if self.asked is None and self.responded and self._parsed is not None:
             points = [*self._parsed[2].points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
@@ -128,13 +135,19 @@ class QueryState:
         return "absent" if self._absent else "failed"
 
     def read_again(self) -> None:
-        """Treat the blocks of the next response as new, even if its body is unchanged."""
+        """Treat the blocks of the next response as new, even if its body is unchanged.
+
+        A query by height (``about`` is set) also forgets the block that it last returned.
+        """
         self._parsed = None
         if self.question.about is not None:
             self.facts = {}
 
     def discard(self, before: float) -> None:
-        """Drop a response that was requested before the node restarted."""
+        """Drop a response that was requested before the node restarted.
+
+        ``before`` is the restart time. A regular query (not by height) then counts as unanswered again.
+        """
         if self.sent < before:
             self._parsed, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
             if self.answers and self.question.about is None:
@@ -148,6 +161,7 @@ class QueryState:
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         """Extract the facts and blocks from a response body, and set the query's status."""
+        # ``_parsed`` caches (body, requested height, reading) of the previous response.
         key, old_points = self.question.key, self._parsed[2].points if self._parsed else None
         try:
             reading = self._reading()
@@ -166,8 +180,10 @@ class QueryState:
             and abs(new_offset - old_offset) < CLOCK_JITTER_S
         ):
             facts["clock_error"] = old_offset
+        # ``fresh`` gets the blocks of a changed response, and of every response to a query by height.
         if reading.points is not old_points or self.asked is not None:
             self.fresh = {name: list(points) for name, points in reading.points.items()}
+        # A query by height: a success or a "no such block" error means that a missing block does not exist.
         if self.asked is not None:
             self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
             facts = self._record_history(facts)
@@ -252,7 +268,10 @@ def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[Query
 
 
 def incomplete_reason(states: Sequence[QueryState]) -> str:
-    """Return why a node's facts are incomplete; a failure of its first query takes precedence."""
+    """Return why a node's facts are incomplete; a failure of its first query takes precedence.
+
+    Failures of on-demand queries, and of queries that provide only peer facts, are ignored.
+    """
     first = states[0]
     if first.answers is not True or first.why:
         return first.why
@@ -287,7 +306,10 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
 
 
 def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
-    """Sort queries so that the first to report a fact provides it."""
+    """Sort queries so that the first to report a fact provides it.
+
+    Direct queries come first, then queries by height, and derived facts last.
+    """
     return sorted(
         queries, key=lambda query: (query.question.ask.is_derived, query.question.about is not None)
     )
@@ -358,6 +380,7 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
             state.facts = _derive_facts(state, merged, states)
         for name, value in state.facts.items():
             merged.setdefault(name, value)
+        # Report the query's error in place of each peer-graph fact that it failed to provide.
         if state.why:
             missing_graph_facts = (
                 fact

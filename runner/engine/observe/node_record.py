@@ -28,6 +28,7 @@ class NodeRecord:
     def __init__(self, name: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self._name, self.queries = name, queries
         self._polled = [query for query in queries if query.question.is_polled]
+        # Track a chain for each block fact that is queried by height, is ``finalized``, or is watched.
         followed = {
             fact
             for query in self._polled
@@ -62,10 +63,14 @@ class NodeRecord:
         if restarted_at is not None:
             for query in polled:
                 query.discard(before=restarted_at)
+        # Queries that are not polled (log and derived facts) can change without a response. Without such
+        # queries, an unchanged node reports only its re-read blocks.
         if len(polled) < len(self.queries):
             self._expire_logs(alive, (sample.get("born") or {}).get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
             return self._confirmed_entry(t)
+        # Nothing is known until the first query has completed or, without polled queries, liveness is
+        # reported.
         if not (polled[0].heard if polled else alive is not None):
             return {}
         status = (
@@ -74,7 +79,10 @@ class NodeRecord:
         return self._changed_fields(status, t, key) | self._confirmed_entry(t)
 
     def _changed_fields(self, status: tuple[bool | None, str], t: float, is_key_frame: bool) -> NodeEntry:
-        """Return the parts of the node's status, facts and blocks that differ from the journalled ones."""
+        """Return the parts of the node's status, facts and blocks that differ from the journalled ones.
+
+        ``status`` is whether the node responds (None if unknown), and why its facts are incomplete.
+        """
         (answers, reason), facts = status, merge_facts(self.queries)
         for chain in self.chains.values():
             chain.update(facts if answers else {}, t)

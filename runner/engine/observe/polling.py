@@ -175,6 +175,7 @@ class Observation:
         self._last_sample_at = t
         self._update_anchors(t)
         answers = sample.get("answers", {})
+        # Where a node rejected a request whose credentials could not be read, add that cause to the reason.
         refused = {key: reason for key, reason in answers.items() if str(reason).startswith(AUTH_FAILURES)}
         self._has_auth_failure = bool(refused)
         explained = {
@@ -187,7 +188,11 @@ class Observation:
         )
 
     def follow(self, record: Mapping[str, Any]) -> None:
-        """Process a journal event, to learn when faults start and end and when nodes restart."""
+        """Process a journal event, to learn when faults start and end and when nodes restart.
+
+        The starts and ends decide when pre-fault blocks are saved and re-read. The steady state counts as a
+        start, so that the blocks from that time are saved too.
+        """
         event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
         if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
@@ -205,6 +210,7 @@ class Observation:
     def _update_anchors(self, t: float) -> None:
         """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
         started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
+        # Skip the pass over all nodes unless a fault has started or ended.
         for record in self._sampler.records.values() if started or ended else ():
             for chain in record.chains.values():
                 for name, event_time in started.items():

@@ -104,6 +104,7 @@ def build_queries(
     for name in names:
         group = with_node_ports(groups[name], name)
         specs = queries_of(scenario.network, group)
+        # Fact paths with variables differ from node to node, so these queries cannot be shared.
         if put_of is not None and any("$" in str(spec.facts) for spec in specs):
             specs = tuple(replace(spec, facts=map_strings(spec.facts, put_of[name])) for spec in specs)
             queries = _group_queries(specs, group, scenario.network.units, watched)
@@ -135,6 +136,7 @@ def _group_queries(
         queries.append(
             NodeQuery("", "", observer, interval_s, spec, *_height_fact(spec, observer), timeout_s)
         )
+        # Add the observer's own queries by height, for finalized blocks and for watched facts.
         for lookup in observer.by_height:
             if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
                 queries.append(
@@ -145,6 +147,7 @@ def _group_queries(
     # A query has one request in flight, so watched facts get a second one: comparisons need the first.
     polled = [query for query in queries if query.about is not None and not query.on_demand]
     queries += [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
+    # To measure reorg depths, one query by height is copied so that several heights are read at once.
     traced = [query for query in polled if query.observer.points & watched.reorgs and not query.ask.command]
     return queries + [replace(query, on_demand=True, batched=True) for query in traced[:1]] * BATCH_SIZE
 

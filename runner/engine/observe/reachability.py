@@ -41,7 +41,7 @@ Pair = tuple[str, str]
 def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int) -> list[Pair]:
     """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``."""
     if len(names) * (len(names) - 1) <= ALL_PAIRS_LIMIT:
-        return [(name, b) for name in names for b in names if name != b]
+        return [(source, target) for source in names for target in names if source != target]
     for pairs_per_link in (PAIRS_PER_LINK, 1):
         pairs = _choose_pairs(models, names, seed, pairs_per_link)
         if len(pairs) <= MAX_PAIRS:
@@ -210,6 +210,7 @@ class ReachabilityMonitor:
         self._model = change.model
         self._expect_silence()
         now = self._clock.timeline()
+        # If samples include no scan, schedule one for this phase, unless the phase lasts at most 2 s.
         if not self.scans_every_sample and (until_s is None or until_s - now > 2.0):
             self._measurements.look(now + SETTLE_S, self.scan)
 

@@ -46,11 +46,13 @@ class ReorgTracer:
         self._now = t
         if tip == self._tip:
             return
+        # Queue the former tip for a re-read. If the queue is full, drop an entry from its middle.
         if self._tip is not None and self._tip[0] != tip[0]:
             self._former_tips.setdefault(self._tip[0], t)
             while len(self._former_tips) > BACKLOG:
                 del self._former_tips[list(self._former_tips)[BACKLOG // 2]]
         replaced_seen_at = self._store(*tip)
+        # A falling tip is a reorg. The known blocks above it are re-read once the node reaches them again.
         if self._tip is not None and tip[0] < self._tip[0]:
             replaced_seen_at = self._first_seen.get(self._tip[0], t)
             self._heights_above_tip = sorted(
@@ -59,6 +61,7 @@ class ReorgTracer:
         if reached_count := bisect_right(self._heights_above_tip, tip[0]):
             self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
             del self._heights_above_tip[:reached_count]
+        # A block was replaced or abandoned: search below the tip for the fork.
         if replaced_seen_at is not None:
             self._search_below(tip[0], t, replaced_seen_at)
         self._tip = tip
@@ -95,7 +98,11 @@ class ReorgTracer:
         return confirmed
 
     def next_height(self, tip: int) -> int | None:
-        """Choose the next height to query. A height that cannot be read is given up."""
+        """Choose the next height to query. A height that cannot be read is given up.
+
+        The search for a fork (``_suspects``: blocks that may have been replaced) precedes re-reads of former
+        tips. Return None if there is nothing to read.
+        """
         while self._postponed and not self._suspects:
             lowest = min(self._postponed)
             self._search_below(lowest, *self._postponed.pop(lowest))

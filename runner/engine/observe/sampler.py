@@ -74,6 +74,7 @@ class Sampler:
         is_key_frame = t - self._key_at >= KEY_FRAME_S
         if is_key_frame:
             self._key_at = t
+        # ``born`` has process start times. A start time that has moved means that the process was replaced.
         previous_starts = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)
         self._replaced = {
@@ -92,6 +93,7 @@ class Sampler:
         changed_processes = sample.get("processes") or {}
         self._processes.update(changed_processes)
         self._add_graphs(event, sample, t, reach, is_key_frame)
+        # If the reachability data is noticeably older than the sample, ``swept`` gives its own time.
         scanned_at = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if scanned_at is not None and sample["at"] - scanned_at > SCAN_AGE_S:
             event["swept"] = round(t - (sample["at"] - scanned_at), 6)
@@ -172,12 +174,14 @@ class Sampler:
             if is_key_frame or self._graph is not None:
                 event["graph"] = self._graph = None
         elif self._raw_sockets is not None and is_new:
+            # ``sockets`` has every TCP connection, and ``overlay`` only those over which packets pass.
             edges = self._raw_sockets["edges"]
             passes = _reachability_test(self._reach)
             graph = {
                 "overlay": [[a, b] for a, b, ack_ms, _ in edges if passes(a, b, ack_ms)],
                 "sockets": [[a, b] for a, b, _, _ in edges],
             }
+            # Add the UDP edges, if there are any, to both graphs.
             for graph_edges in graph.values() if self._udp.edges else ():
                 graph_edges += map(list, sorted(self._udp.edges - {(a, b) for a, b in graph_edges}))
             if is_key_frame or graph != self._graph:

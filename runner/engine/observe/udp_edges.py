@@ -61,7 +61,11 @@ class UdpEdges:
         tcp_edges: Iterable[Sequence[Any]],
         usable: Callable[[str, str], bool],
     ) -> None:
-        """Update the edges from a sample's UDP traffic. ``usable`` is false for partitioned node pairs."""
+        """Update the edges from a sample's UDP traffic. ``usable`` is false for partitioned node pairs.
+
+        ``senders`` maps each receiving node to the nodes that sent it packets, or to an error text if its
+        counters could not be read. While the edges are uncertain, ``status`` gives the first problem.
+        """
         self._receivers.update(senders)
         self.edges, self.status = set(), None
         if self._uses_tcp(t, tcp_edges) or not self._receivers:
@@ -71,6 +75,7 @@ class UdpEdges:
         problems += [
             f"the UDP counters of {node} were not read" for node in sorted(self._receivers - senders.keys())
         ]
+        # All counters were read. Remember if this reading is the first after a gap.
         if not problems:
             self._resumed_at = t if t - self._read_at > SUSTAINED_S else self._resumed_at
             self._read_at = t

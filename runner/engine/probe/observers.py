@@ -30,6 +30,7 @@ class ObserverProbe:
     def exchanges(self, nodes: Sequence[str]) -> list[Exchange]:
         """Return the result of each query, by node and in the scenario's order."""
         queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
+        # ``about`` marks a query by height. Those are retried at other heights, because a slot may be empty.
         results = self._send([(query, entry, None) for query, entry in queries if entry and not query.about])
         pending = [(query, entry) for query, entry in queries if entry and query.about]
         for blocks_back in range(_BLOCKS_BACK):
@@ -78,6 +79,7 @@ class ObserverProbe:
     ) -> Exchange:
         """Extract the facts from a reply, and explain each required fact that it lacks."""
         exchange, failure = exchange_of(_ROLE, request, reply), self._failure(query, reply)
+        # An error status is final, unless this observer can extract an error message from the body.
         if failure and not (reply["status"] and query.observer.tells_errors):
             return replace(exchange, error=failure)
         try:

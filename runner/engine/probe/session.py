@@ -165,6 +165,7 @@ def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) ->
             exchange.ok or exchange.response is not None or listening.get(exchange.node)
             for exchange in exchanges
         )
+        # Once the nodes are up, missing facts are unlikely to appear, so shorten the default wait.
         if is_ready and has_started and wait_s is None:
             deadline = min(deadline, clock.now() + SETTLE_S)
 

@@ -88,7 +88,7 @@ class WorkloadProbe:
             )
 
     def _probe_register(self, node: str) -> Iterator[Exchange]:
-        """Run a register workload at one node until each of its requests has passed its control."""
+        """Run a register workload at one node until its requests are shown to work, or time runs out."""
         request, clock = self._requests.send_request(self._load, node), self._client.live.clock
         requests_by_step = {
             "send": request,
