@@ -28,6 +28,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     span = frame.opens, max([window.end, *(sample.t for sample in samples[-1:])])
     counted = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
     hold = follow(frame.new_hold(), counted)
+    # The recovery lasted. It holds unless a gap or a later fault could have hidden a failure.
     if hold.complete and hold.start is not None:
         return (
             _not_seen_to_last(frame, counted, hold.start)
@@ -85,7 +86,11 @@ def _events_missed(frame: Frame, track: Track) -> Resolution | None:
 
 
 def _not_seen_to_last(frame: Frame, samples: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Return unknown if a gap could hide a relapse that ended too late, or not at all."""
+    """Return unknown if a gap could hide a relapse that ended too late, or not at all.
+
+    ``start`` is when the recovery began. Gaps from just before another fault excuses a relapse
+    (``frame.disturbed``) do not count. Return None if no gap could hide one.
+    """
     for interruption in rules.runs(
         [sample for sample in samples if sample.t > start], lambda sample: sample.answer is not Answer.HELD
     ):
@@ -174,10 +179,13 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
                     max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed)), sample.finding
                 )
             )
+        # Assume that the condition was met throughout a long gap, or from the start of a brief gap that ends
+        # with a pass.
         elif is_long_gap or (had_gap and sample.answer is Answer.HELD):
             times = (previous.t + EPSILON * 2, sample.t) if is_long_gap else (previous.t + frame.sample_s,)
             filler = _ASSUMED if is_long_gap else sample.finding
             assumed += [SampleResult(t, filler) for t in times]
+        # Assume that an earlier pass lasted until just before this failure.
         elif had_gap and previous.answer is Answer.HELD and previous.t > frame.opens:
             assumed.append(SampleResult(sample.t - frame.sample_s, previous.finding))
         assumed.append(sample)
@@ -209,7 +217,10 @@ def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], ho
 
 
 def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
-    """Return the caveats of a recovery: earlier relapses, brief or excused failures, and an early end."""
+    """Return the caveats of a recovery: earlier relapses, brief or excused failures, and an early end.
+
+    ``frame.disturbed`` is the time from which another fault excuses a relapse.
+    """
     frame, start = window.frame, hold.start or 0.0
     caveats: tuple[str, ...] = ()
     if hold.relapse:

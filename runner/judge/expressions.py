@@ -87,6 +87,7 @@ def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
 def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
     """Split a check by layer. Without declared participants, some checks also span all layers."""
     # Without participants, nothing else says that the layers belong together.
+    # ``joins_layers`` marks a predicate that may also be checked across all layers.
     joins = isinstance(targets, Predicate) and targets.joins_layers
     is_joint = joins and not (needs.facts or view.roster.participants.declared)
     return layer_split.split(view, targets, needs, also_whole=is_joint)
@@ -192,7 +193,11 @@ def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
 
 
 def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
-    """Return the longest halt that each required ``progress`` would let pass in the view's window."""
+    """Return the longest halt that each required ``progress`` would let pass in the view's window.
+
+    The halt is extended by the sampling resolution in ``after``, and otherwise by ``tolerate_s``. A
+    ``before`` window has no limits.
+    """
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
     checks = () if view.phase == "before" else _progress_checks(expression, view)
     limits = (check.halt_limit(layer, allowance_s) for check, layer in checks)
@@ -294,6 +299,7 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
     """Return the facts whose interval must be learned before their progress can be judged."""
+    # Identify the predicates of ``always`` expectations, which are checked throughout the run.
     always = set(
         map(
             id,

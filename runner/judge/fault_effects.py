@@ -53,6 +53,7 @@ def _delays(
     index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> Iterator[tuple[str, str]]:
     """Yield the description and remedy of each start that was too late."""
+    # The step itself was postponed: it could only be scheduled after its due time.
     for event in index.effects:
         if event["event"] == "postponed" and event["step"] == occurrence.step:
             late_s = occurrence.start - event["due"]
@@ -66,6 +67,7 @@ def _delays(
                     )
                 else:
                     yield reason, CHECK_LOAD
+    # The agents applied the fault late. The allowed delay grows with the interval's length.
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S

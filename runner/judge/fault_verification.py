@@ -131,6 +131,8 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if effective is not True:
         reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
     healed, heal_problem = _healed(index, occurrence, verified)
+    # A confirmed fault becomes unverified if a target was unreachable, a wipe is unverified, or the fault did
+    # not touch the nodes.
     if effective and (gap := _unreachable_reason(index, occurrence, intervals[0].start)):
         effective, reason = None, gap
     if effective and (gap := unverified_wipe(occurrence, wipes)):
@@ -294,6 +296,7 @@ def _healed(
             if result.healed is False
         )
         return False, reason
+    # Objects that the final heal could not undo count against a temporary fault whose heal is unverified.
     if leftovers and not occurrence.permanent and any(interval.healed is None for interval in verified):
         return False, "; ".join(map(str, leftovers))
     if results and all(healed is True for healed in results):

@@ -46,6 +46,7 @@ class Hold:
 
     def feed(self, t: float, found: Finding) -> None:
         """Process the condition's result (``found``) at the next sample, taken at ``t``."""
+        # A neutral result neither starts nor breaks a hold. ``early`` means that it is too soon for a result.
         if found.neutral:
             if found.early and self._measuring_since is None:
                 self._measuring_since = t
@@ -96,14 +97,22 @@ class Hold:
 
 
 def met_from(t: float, finding: Finding, measuring_since: float | None) -> float:
-    """Return since when a condition that holds at ``t`` is met. The time to measure a rate is no failure."""
+    """Return since when a condition that holds at ``t`` is met. The time to measure a rate is no failure.
+
+    ``finding.measured_from`` is the start of the period over which a rate was measured, and
+    ``measuring_since`` the first sample that was too early for a result.
+    """
     if finding.measured_from is None or measuring_since is None:
         return t
     return min(t, max(finding.measured_from, measuring_since))
 
 
 def is_confirmed(found: Finding, start: float) -> bool:
-    """Return whether the required progress, if any, occurred while the condition was being met."""
+    """Return whether the required progress, if any, occurred while the condition was being met.
+
+    ``found.confirmed`` is the latest start of a hold that the observed progress confirms; None if the
+    condition needs no progress.
+    """
     return found.confirmed is None or found.confirmed >= start - EPSILON
 
 

@@ -165,6 +165,7 @@ def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
     """Return each series of adjacent severe stalls, extended by its aftermath."""
     series: list[Stall] = []
     for stall in (stall for stall in stalls if stall.is_severe):
+        # Stalls less than 0.2 s apart count as adjacent.
         if series and stall.start - series[-1].end < 0.2:
             series[-1] = series[-1]._replace(end=stall.end, lost_s=series[-1].lost_s + stall.lost_s)
         else:
@@ -219,10 +220,13 @@ class StallReview:
             return resolution
         if resolution.answer is Answer.UNKNOWN:
             return self._with_stall(resolution, window)
+        # A pass stands, unless it requires a standstill that the stalls may have caused.
         if resolution.answer is Answer.HELD:
             if not any(self._is_idle_by_stall(window, track) for track in window.members):
                 return resolution
             return self._unknown(f"{resolution.reason}; but that proves nothing, because", window)
+        # Resolve a violation again without the failures that stalls explain. After a missed deadline, first
+        # check for a failure that no stall can cause, and then use the extended deadline.
         if extended is not None and not window.hold.complete:
             if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
                 return resolution
@@ -282,6 +286,8 @@ class StallReview:
         failures, predicate = self._liveness_failures(window, track), _predicate(track.that)
         if not failures:
             return []
+        # Conditions on changes, totals and standstills are explained as a whole. For the others, each
+        # unbroken run of failures is explained separately.
         if predicate and predicate.forbids_changes:
             return failures if self._explains_changes(window, *predicate.needs().facts) else []
         if track.cumulative:
@@ -328,7 +334,11 @@ class StallReview:
         return [(opens - EPSILON, end) for opens, end in late if end > opens]
 
     def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
-        """Return whether a fact that should stand still rose only by work that a stall had delayed."""
+        """Return whether a fact that should stand still rose only by work that a stall had delayed.
+
+        A failure's ``distance`` from the bound grows with each rise. All rises must lie in one period by
+        which stalls delayed the opening of the window.
+        """
         late_openings, last_increase = self._late_openings(window), failures[0]
         for previous, sample in pairwise(failures):
             if sample.finding.distance is None or sample.finding.distance > (
@@ -350,7 +360,11 @@ class StallReview:
         return bool(changes) and all(any(start <= t <= end for start, end in spans) for t in changes)
 
     def _explains_shortfall(self, window: Window, predicate: Predicate | None, finding: Finding) -> bool:
-        """Return whether the disrupted part of a window explains a total that was not reached in it."""
+        """Return whether the disrupted part of a window explains a total that was not reached in it.
+
+        ``finding.distance`` is the amount that was missing, and ``free_fraction`` the undisrupted part of the
+        window.
+        """
         start, end = _onset(window), window.end
         spans = self._stalls.disruptions()
         free_fraction = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
@@ -362,6 +376,7 @@ class StallReview:
             )
         if finding.unit == "%":
             return 100 * (1 - free_fraction) >= (finding.distance or 0.0) > 0
+        # A missing event, such as a log line, is explained if enough of the window was disrupted.
         return 1 - free_fraction >= WITNESS_SHARE
 
     def _memory_s(self, track: Track) -> float:

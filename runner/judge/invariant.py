@@ -12,7 +12,11 @@ from runner.predicates.predicate import Answer
 
 
 def resolve_invariant(window: Window, track: Track) -> Resolution:
-    """Decide whether one condition held throughout its evaluation window."""
+    """Decide whether one condition held throughout its evaluation window.
+
+    A failure beyond ``tolerate`` is a violation. The result is unknown if the window was cut short, has an
+    unexcused gap, or has no confirmed pass.
+    """
     if track.cumulative:
         return _resolve_cumulative(window, track)
     frame = window.frame
@@ -60,7 +64,11 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
 
 
 def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
-    """Return unknown if consecutive flaps were each too short for a result, and together long enough."""
+    """Return unknown if consecutive flaps were each too short for a result, and together long enough.
+
+    A flap is one active period of a flapping fault. An ``early`` finding came too soon for a result. Return
+    None if the fault does not flap, or if results were frequent enough.
+    """
     frame, undecided_s = window.frame, 0.0
     for opens, closes in frame.spans if len(frame.spans) > 1 else ():
         inside = [sample.finding for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
@@ -84,6 +92,7 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
         inside = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
         held_times = [sample.t for sample in inside if sample.answer is Answer.HELD]
         for interruption in rules.runs(inside, _fails):
+            # A failure counts if it was observed for longer than tolerated.
             failures = rules.runs(interruption, lambda sample: sample.answer is Answer.VIOLATED)
             untolerated += [
                 sample
@@ -91,10 +100,12 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
                 if _observed_s(part) > frame.tolerate_s + EPSILON
                 for sample in part
             ]
+            # Gaps count if the passes around them are too far apart to rule out such a failure.
             start = max((t for t in held_times if t <= interruption[0].t), default=opens)
             end = min((t for t in held_times if t > interruption[-1].t), default=closes)
             if end - start > frame.tolerate_s + 2 * frame.sample_s:
                 untolerated += [sample for sample in interruption if sample.is_gap]
+            # An interruption that may have lasted too long, or that lasts to the end of the run, is unknown.
             if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
                 untolerated.append(
                     _as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')")
@@ -140,7 +151,12 @@ def _as_open_ended_gap(first: SampleResult, remedy: str) -> SampleResult:
 
 
 def _resolve_cumulative(window: Window, track: Track) -> Resolution:
-    """Resolve a condition on the window's whole history, which its last evaluation decides."""
+    """Resolve a condition on the window's whole history, which its last evaluation decides.
+
+    ``track.awaits_witness`` means that the condition requires an event, rather than forbidding one. A missing
+    event is a violation, and the absence of a forbidden one a pass, only if the window was observed to its
+    end.
+    """
     last, frame = track.last, window.frame
     if last is None:
         return window.incomplete() if frame.cut_short else rules.nothing_examined(())

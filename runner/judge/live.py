@@ -301,6 +301,7 @@ class LiveJudge:
                         self.history.occurrences.values(), own_faults, opens, expectation.despite
                     )
                     self._feed(recovery, snapshot.t, name, others.excused_from)
+        # Also update the recoveries that steps with ``after_recovery`` wait for.
         self._followed = [followed for followed in self._followed if not followed.is_closed(snapshot.t)]
         for recovery in (followed for followed in self._followed if followed.wants(snapshot.t)):
             self._feed(recovery, snapshot.t, "", inf)
@@ -338,6 +339,7 @@ class LiveJudge:
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
         """Yield the times from which a halt of each restarted node would violate an ``always``."""
         view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
+        # ``memory.down`` is empty if no node was ever down, and then there is no restart to wait for.
         for expectation in (
             candidate
             for candidate in self._scenario.expect
@@ -391,12 +393,14 @@ class LiveJudge:
         now = self.history.snapshot
         if change is not None:
             return change.done
+        # Without a recorded change of the network, trust the planned end once a sample is 1 s past it.
         return occurrence.end if now is not None and now.t > occurrence.end + 1.0 else None
 
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
         occurrences = self._occurrences(expectation)
         ends = [(occurrence, self._ended(occurrence)) for occurrence in occurrences]
+        # ``after: faults`` has one window, which opens once every step has been planned and has ended.
         if expectation.of == "faults":
             end_times = [end for _, end in ends if end is not None]
             counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())

@@ -45,6 +45,7 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
+    # An unknown result stays provisional for longer, because late evidence may still decide it.
     is_final = remaining_s <= (-allowance_s if result.verdict == "unknown" else 0)
     is_current = max(index.samples[-1:], default=called_at) >= called_at + frame.hold_s
     has_recovered = is_current and (result.phase, result.verdict) == ("after", "held")

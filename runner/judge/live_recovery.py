@@ -39,6 +39,7 @@ class LiveRecovery:
         is_gap = finding.answer is Answer.UNKNOWN and not finding.neutral
         if not is_gap:
             self._known_at = t
+        # A gap shorter than the resolution does not interrupt the recovery.
         if not is_gap or exceeds_resolution(t - self._known_at, sample_s):
             self.hold.feed(t, finding)
 

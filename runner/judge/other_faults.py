@@ -113,7 +113,11 @@ def _disturbances(occurrence: Occurrence, own_end: float) -> Iterator[Disturbanc
 
 
 def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[str]:
-    """Yield the nodes that other faults stop. One that is stopped for good only counts as the sole target."""
+    """Yield the nodes that ``others`` kill or pause from the start of the ``own`` faults on.
+
+    Stops that ended before the window ``opens`` are ignored. A permanent stop counts only if it covers all
+    targets of the own faults.
+    """
     begun = min((occurrence.start for occurrence in own), default=inf)
     targets = {node for occurrence in own for node in occurrence.targets}
     for occurrence in others:

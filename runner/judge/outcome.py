@@ -56,6 +56,7 @@ def conclude(
     ``unverified`` lists further reasons that make the run inconclusive, as do the failures in ``containers``.
     """
     unverified = [text for text in unverified if text]
+    # Only a run that a Chaos Toolkit experiment controls (``led``) may have no expectations.
     if not expectations and not index.header.get("led"):
         unverified.append(NOTHING_EXPECTED)
     left_behind = index.left_behind

@@ -113,6 +113,7 @@ def _recovery_verdict(
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
         hold.feed(end, _RESULTS[answer])
+    # A forbidden event at this node, such as a crash, rules out a recovery.
     is_refuted = node_results.answer is Answer.VIOLATED and any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.members

@@ -145,10 +145,15 @@ class Window:
         return t > self.end + EPSILON and not self._outlasts(self.hold, t)
 
     def _outlasts(self, hold: Hold, t: float) -> bool:
+        """Return whether a recovery is still undecided at ``t``, so that it is followed beyond the window."""
         return t <= self.frame.run_end and hold.outlasts(self.frame.closes, t)
 
     def closing_time(self, t: float) -> float | None:
-        """Return the time up to which ``finish`` must count events before one at ``t``; None if not due."""
+        """Return the time up to which ``finish`` must count events before one at ``t``; None if not due.
+
+        A window is finished once at its end. If forbidden events count for longer (``frame.claimed``), it is
+        finished again at the end of that period.
+        """
         if not self.finished:
             return self.end if self.is_over(t) else None
         claimed = self.frame.claimed
@@ -198,6 +203,7 @@ class Window:
         t = view.now.t
         if not view.now.is_blind:
             self.last_snapshot = view.now
+        # For the caveats of a window without a deadline, note the extended start-up graces in use.
         for node, spans in () if view.has_deadline else view.memory.slow_starts.items():
             if spans[-1][1] >= t:
                 self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - spans[-1][0])
@@ -265,6 +271,8 @@ class Window:
             elif track.last and (
                 track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
             ):
+                # The last result was too early or provisional, so evaluate it again now that the window
+                # closes.
                 finding = evaluate(track.that, view)
                 if finding.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
                     track.marks[-1] = SampleResult(view.now.t, finding)
@@ -319,7 +327,10 @@ class Window:
 
 
 def _feed_known(hold: Hold, t: float, finding: Finding) -> None:
-    """Feed a result unless it is a gap, which only the whole window can tell from a brief one."""
+    """Feed a result to a recovery tracker, unless the result is an observation gap.
+
+    Gaps are judged later, because only the whole window shows whether one is brief enough to ignore.
+    """
     if finding.answer is not Answer.UNKNOWN or finding.neutral:
         hold.feed(t, finding)
 

@@ -169,6 +169,8 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     if not spans:
         return replace(_ended_too_soon(frame.occurrence), closes=closes)
     start = spans[0][0]
+    # Forbidden events count from before the samples (``claimed``) only if the part includes the fault's
+    # onset.
     is_from_onset = frame.claimed is not None and opens <= frame.onsets[0]
     claimed = (frame.claimed[0], spans[-1][1]) if frame.claimed and is_from_onset else None
     return replace(frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)

@@ -43,6 +43,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     ]
     outages = [(node_outage, node) for node_outage, node in per_node if node_outage is not None]
     worst, node = max(outages, key=lambda item: item[0].to_s - item[0].from_s, default=(None, ""))
+    # Report a single node's outage only if it is longer than that of the whole network.
     if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
         worst = None
     (losses, is_certain), duplicated = confirmed_losses(load), duplicates(load)
@@ -91,6 +92,7 @@ def _outage(
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream.served[:slots], "little")
+    # Ignore the slots before the steady state (except in old journals), and before the node joined.
     warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
     if joined is not None:
         warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))

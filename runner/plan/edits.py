@@ -64,7 +64,7 @@ def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s:
 
 
 def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
-    """Delay a time relative to the steady state by ``by_s``. Return other values unchanged."""
+    """Delay a time relative to the steady state by ``delay_s``. Return other values unchanged."""
     try:
         start = parse_moment(at)
         return f"{delay_s + start.plus.seconds(units):.6f}s" if delay_s and start.anchor == "steady" else at
@@ -153,6 +153,7 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
 
 
 def _is_active(occurrence: PlannedOccurrence, at_s: float) -> bool:
+    """Return whether a fault occurrence has started by ``at_s``, and has not ended or has batches pending."""
     return occurrence.start_s <= at_s and (
         occurrence.end_s is None or occurrence.end_s > at_s or bool(occurrence.pending)
     )

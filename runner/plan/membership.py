@@ -121,6 +121,8 @@ def _split_spans(
             for start, end, other in intervals[bisect_right(intervals, span.start_s, key=itemgetter(0)) :]:
                 if active_since is None:
                     break
+                # Only faults that start after this step has ended, and after the effect last resumed, take
+                # over.
                 if other is occurrence or other.start_s < (occurrence.end_s or 0.0) or start <= active_since:
                     continue
                 units_by_span.setdefault((active_since, start), set()).add(unit)

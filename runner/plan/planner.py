@@ -251,6 +251,8 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
         )
         previous = planned[-1] if planned else None
+        # Repeats must not overlap. Activities (``beside``) and rolls with pending batches have no known end
+        # yet.
         if previous is not None and not (previous.pending or step.fault.beside):
             if previous.end_s is None or (previous.end_s > at_s and not is_late):
                 raise times.TimeError(
@@ -285,6 +287,7 @@ def _start_time(step: Step, state: _PlannerState) -> float:
     if step.when is not None or step.at is None or step.after_recovery:
         raise Undecided("its condition")
     at_s = times.resolve_time(step.at, state.index, state.units)
+    # A step that follows an early heal cannot start before that heal was decided.
     if step.at.anchor == "end":
         occurrence_names = [occurrence.name for occurrence in state.index.by_name(step.at.name)]
         at_s = max(
@@ -303,7 +306,10 @@ def _choose_targets(
     state: _PlannerState,
     earlier: Sequence[PlannedOccurrence],
 ) -> Chosen:
-    """Select a fault occurrence's target nodes. ``earlier`` holds the step's earlier occurrences."""
+    """Select a fault occurrence's target nodes. ``earlier`` holds the step's earlier occurrences.
+
+    Targets that the plan already has under ``name``, from a replay or from earlier planning, are reused.
+    """
     plan = state.plan
     started_at = OccurrenceIndex(earlier if "started" in step.fault.claims() else ()).up_from
     started_nodes = {node for node, since in started_at.items() if since <= at_s}
@@ -391,10 +397,12 @@ def _schedule_occurrence(
         stays=stays,
     )
     _check_timing(step, timing)
+    # A ``timed`` fault, such as churn, has its own schedule.
     if step.fault.timed:
         schedule = spans.schedule_own_spans(timing, step.fault.moments(chosen))
     else:
         schedule = spans.expand_units(spans.schedule_spans(timing, unit_names), unit_groups)
+    # The end of an activity (``beside``) is only known once it has finished.
     end_s = plan.finished.get(name) if step.fault.beside else schedule.end_s
     return PlannedOccurrence(
         step=step.name,

@@ -42,6 +42,7 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
         return round_time(referenced[0].start_s + offset_s)
     if moment.name in occurrences.next_draws or any(occurrence.awaited for occurrence in referenced):
         raise Undecided(f"the end of '{moment.name}'")
+    # Repeated activities (``beside``) may overlap, so the last to start need not be the last to end.
     last = (
         max(referenced, key=lambda occurrence: occurrence.end_s or 0.0)
         if referenced[-1].fault.beside

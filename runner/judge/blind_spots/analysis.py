@@ -75,6 +75,7 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
             size += (
                 sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values()) / REQUESTS_PER_UNIT
             )
+        # A read-back event adds half a unit for each request stream in which it found keys.
         elif event["event"] in ("found", "read"):
             size += len(event.get("of") or event.get("there") or ()) / 2
         if max(size, nodes * MIN_REPLAYS) > limit:
@@ -122,7 +123,10 @@ class Analysis:
         }
 
     def examine(self, defect: Defect) -> list[BlindSpot | CaughtDefect]:
-        """Return one entry for each period, or one for the whole run if all periods are alike."""
+        """Plant a defect in each period of the run, and report where it is caught and where it is missed.
+
+        Return one entry for each period, or one for the whole run if all periods are alike.
+        """
         attempts = [attempt for attempt in self._attempts(defect) if attempt.outcome.result != "impossible"]
         failed = [attempt for attempt in attempts if attempt.outcome.result != "caught"]
         if attempts and not failed:
@@ -160,7 +164,11 @@ class Analysis:
         return tuple(node.name for node in self._index.nodes if node.name in blind)
 
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
-        """Plant a defect at one node of each class, and yield the outcome for each onset."""
+        """Plant a defect at one node of each class, and yield the outcome for each onset.
+
+        A lasting defect is planted only at nodes that run until the end. A lost write is tried for each
+        workload that is read back. A halt affects all nodes, so one class is enough.
+        """
         is_momentary = defect in MOMENTARY
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)

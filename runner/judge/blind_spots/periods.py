@@ -51,7 +51,10 @@ class Onset:
 
 
 def periods_of(index: JournalIndex) -> list[Period]:
-    """Return a run's periods in the order of their starts. A run without faults has one."""
+    """Return a run's periods in the order of their starts. A run without faults has one.
+
+    Each fault occurrence gives a period during it, and one from its end until the next fault starts.
+    """
     begun, run_end = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
     occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
@@ -159,6 +162,7 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     last = min(index.healing, max(index.samples, default=0.0))
     started = {event["node"] for event in index.life if event["event"] == "started"}
+    # A node also counts as started if any of its process samples (``looks``) shows a process.
     started |= {
         node for node, samples in index.looks.items() if any(sample.state != "none" for sample in samples)
     }

@@ -69,6 +69,7 @@ def for_missed(
     ]
     if not ends or index.header.get("undisturbed"):
         return f"add 'always: {check}'"
+    # Prefer extending the last ``after`` expectation, if it then fails with the defect and holds without it.
     if planted and (last_recovery := _last_recovery(replays.expectations, index)):
         extended = [replace(last_recovery, that=All((last_recovery.that, check.parsed())))]
         if replays.failing(planted.events, extended) and not replays.failing(replays.events, extended):

@@ -33,7 +33,10 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
 
 
 def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> bool:
-    """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it."""
+    """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it.
+
+    ``unanswered`` lists the nodes that did not respond. The result is False if there are none.
+    """
     end, unanswered = event["t"] + TOLERANCE_S, event.get("unanswered", ())
     crashed = {
         storage_event["node"]

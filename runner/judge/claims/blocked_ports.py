@@ -78,7 +78,11 @@ class PortHeartbeats(Heartbeats):
 
 
 def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the blocked ports in one interval of a fault occurrence."""
+    """Verify the blocked ports in one interval of a fault occurrence.
+
+    Any probe or data that crosses a blocked port disproves the fault. It is confirmed only if probes were
+    dropped on every blocked port while other traffic passed, with no monitoring gap or bypass.
+    """
     start, end = interval.start, index.closed if interval.end is None else interval.end
     middle = active_midpoint(index, occurrence, interval, end)
     probed = cut_by(list(_probes(index, occurrence, middle)), start, end)

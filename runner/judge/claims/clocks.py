@@ -23,7 +23,11 @@ AGE_S = 0.25
 
 
 def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the clock skew in one interval of a fault occurrence."""
+    """Verify the clock skew in one interval of a fault occurrence.
+
+    A process that is not skewed, or whose offset differs from the model, disproves the fault. The result is
+    inconclusive if a target was not measured, or if the fault changed no clock.
+    """
     end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     evidence: list[Evidence] = []
@@ -106,6 +110,7 @@ def _measurements(
         t = float(event["t"])
         if not start <= t <= end - (0.01 if event["event"] == "clock" else 0):
             continue
+        # A ``clock`` event is the agent's report of a change. The other events are the runner's measurements.
         if event["event"] == "clock":
             problems = event.get("problems") or []
             for pid, offset in event.get("offset_ns") or ():

@@ -28,7 +28,10 @@ Connection = tuple[str, str, str]
 
 
 def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify one connection reset. A reset leaves nothing to heal."""
+    """Verify one connection reset. A reset leaves nothing to heal.
+
+    It is confirmed if the agents destroyed connections, some were listed beforehand, and none survived.
+    """
     since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
     resets = [
         event
@@ -103,6 +106,7 @@ class ResetMeasurement(Measurement):
 
     def foresee(self, occurrence: PlannedOccurrence) -> None:
         """Schedule one measurement for each reset of the fault occurrence."""
+        # Other kinds of fault need no measurement. A span that was already scheduled is skipped.
         for span in occurrence.spans if "reset" in occurrence.fault.claims() else ():
             event = event_of(occurrence, span)
             key = (occurrence.name, span.start_s)

@@ -39,7 +39,11 @@ QUERY_TIMEOUT_S, MIN_QUERY_TIMEOUT_S = 1.5, 0.2
 
 
 def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the DNS failure in one interval of a fault occurrence."""
+    """Verify the DNS failure in one interval of a fault occurrence.
+
+    A blocked hostname that resolves as before disproves the fault. A target without a baseline, without
+    queries during the fault, or whose control query failed makes the result inconclusive.
+    """
     end = index.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
     gaps: list[str] = []
@@ -197,6 +201,8 @@ class DnsMeasurement(Measurement):
             last_query_s = (
                 now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             )
+            # Query once the change has settled, and again near the end of an active fault. Skip both if the
+            # phase is too short for a query.
             for node, hosts in (
                 self._blocked_hosts.get(occurrence.name, {}).items()
                 if available_s > MIN_QUERY_TIMEOUT_S

@@ -23,7 +23,11 @@ SCAN_S = 0.25
 def escaped(
     index: JournalIndex, occurrence: Occurrence, interval: Interval
 ) -> list[tuple[str, float, float]]:
-    """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds."""
+    """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds.
+
+    A ``place`` event reports that a node was found again, after evading the faults for ``leaked_s`` seconds.
+    Only faults with a claim that can lapse can be evaded.
+    """
     spans = []
     has_lapses = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
@@ -36,7 +40,10 @@ def escaped(
 
 
 def escaped_at(index: JournalIndex, t: float) -> frozenset[str]:
-    """Return the nodes to which active faults did not apply during a reachability scan around ``t``."""
+    """Return the nodes to which active faults did not apply during a reachability scan around ``t``.
+
+    A ``place`` event reports that a node was found again, after evading the faults for ``leaked_s`` seconds.
+    """
     return frozenset(
         str(event["node"])
         for event in index.places

@@ -117,9 +117,10 @@ def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, floa
 
 
 def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
-    """Keep the node pairs that only this fault cuts, or all pairs if there are none.
+    """Select from the heartbeats in ``cut`` those that only the fault from ``start`` to ``end`` drops.
 
-    A pair is excluded if other faults also cut it before and after this fault.
+    A node pair is excluded if other faults also cut it before and after this fault. If that excludes every
+    pair, all are returned.
     """
     exclusive = [
         heartbeats

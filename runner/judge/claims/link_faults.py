@@ -201,6 +201,8 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
 
     One mismatching pair refutes the fault. A probability is confirmed only if the pooled packets also rule
     out the alternative.
+
+    Each pair's ``agrees`` is True for a match, False for a mismatch, and None if it is inconclusive.
     """
     matches = [(case, compare_parameter(parameter, case, level)) for case in group]
     refuting = [(case, comparison) for case, comparison in matches if comparison.agrees is False]
@@ -363,6 +365,7 @@ class LinkMeasurement(Measurement):
         )
         without = {pair: others.link(*pair) for pair in pairs}
         self._conditions.setdefault(occurrence.name, {}).update(expected)
+        # Measure a second time only if the fault ends with this phase.
         second_at_s = (
             None
             if until is None or active_units(occurrence.spans, until)

@@ -41,7 +41,10 @@ QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
 
 
 def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) -> NetworkModel:
-    """Return the effect at ``t`` of one fault occurrence on a network without other conditions."""
+    """Return the effect at ``t`` of one fault occurrence on a network without other conditions.
+
+    A momentary fault, such as a restart, leaves the model unchanged.
+    """
     model = NetworkModel(tuple(names))
     for since, units in active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ():
         model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))

@@ -91,7 +91,11 @@ class NatTraffic:
         return any(i + 1 in self._complete for i in self._complete)
 
     def record(self, reply: Mapping[str, Any], *, is_active: bool = True, is_complete: bool = True) -> None:
-        """Record a sample. ``is_active`` is false if the partition may have ended before it."""
+        """Record a sample. ``is_active`` is false if the partition may have ended before it.
+
+        Flows with unknown remote addresses are kept with their counters. Traffic between known addresses only
+        marks its nodes and ports as connected.
+        """
         if is_complete:
             self._complete.add(self._samples)
         rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}

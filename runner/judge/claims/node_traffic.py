@@ -45,7 +45,7 @@ class TrafficMeasurement(Measurement):
             self._finish(self._searches.pop(occurrence))
 
     def begun(self, phase: Phase) -> None:
-        """Start, update or end the search of each occurrence."""
+        """Start, update or end the polling for node traffic of each fault occurrence that needs some."""
         active = {occurrence.name: occurrence for occurrence in phase.present if not phase.healed}
         for name, occurrence in active.items():
             links, required = _links(phase, occurrence)
@@ -66,7 +66,11 @@ class TrafficMeasurement(Measurement):
         self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)
 
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
-        """Journal new senders or a first error, then finish the search or poll again."""
+        """Journal new senders or a first error, then finish the search or poll again.
+
+        ``was_last`` means that the request was sent after the fault had ended. The search also finishes once
+        all required nodes have sent traffic, or any node if none is required.
+        """
         search.is_pending = False
         new_senders, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
         search.senders |= new_senders

@@ -216,6 +216,7 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
         return link.duplicate * (1 - link.loss) ** 2, link.duplicate
     if parameter == "corrupt":
         return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
+    # The remaining parameter is reordering. Jitter above half the packet interval can reorder any fraction.
     if not link.reorder:
         return 0.0, 1.0 if link.jitter_s > case.figures.gap_s / 2 else 0.0
     packets_in_flight = int(link.delay_s / case.figures.gap_s) if case.figures.gap_s else 1
@@ -225,7 +226,10 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
 
 
 def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
-    """Check whether the confidence interval of a measured probability overlaps its expected range."""
+    """Check whether the confidence interval of a measured probability overlaps its expected range.
+
+    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out.
+    """
     count, total = _count(parameter, case)
     if total < MIN_PACKETS:
         return Match(
@@ -255,7 +259,11 @@ def quantile(c: LinkCondition, q: float) -> float:
 
 
 def _time(parameter: str, case: MeasuredPair) -> Match:
-    """Compare the measured increase in delay or jitter over the baseline with the expected increase."""
+    """Compare the measured increase in delay or jitter over the baseline with the expected increase.
+
+    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out. The result
+    is inconclusive unless the measurement is closer to the expected one.
+    """
     stats, base = case.figures, case.base
     if stats.median is None or stats.p90 is None:
         return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
@@ -298,7 +306,11 @@ def _spread(link: LinkCondition) -> float:
 
 
 def _rate(case: MeasuredPair) -> Match:
-    """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit."""
+    """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit.
+
+    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out. The result
+    is inconclusive if the link or the test traffic was too slow to show the limit.
+    """
     stats, limit, other_limit = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")

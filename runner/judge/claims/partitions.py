@@ -28,7 +28,11 @@ Pair = tuple[str, str]
 
 
 def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the partition in one interval of a fault occurrence."""
+    """Verify the partition in one interval of a fault occurrence.
+
+    Any heartbeat, scan or connection that crosses the partition disproves it. Only pairs that were reachable
+    before the fault count. An unmonitored link, a monitoring gap or a possible bypass is inconclusive.
+    """
     end = index.closed if interval.end is None else interval.end
     middle = active_midpoint(index, occurrence, interval, end)
     pairs = _pairs(index, occurrence, interval.start, end, middle)
@@ -103,7 +107,10 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
 
 
 def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
-    """Leave out the pairs that only a later part of a gradual fault cuts."""
+    """Return the pairs that are cut as soon as this interval of a gradual fault is applied.
+
+    Return all pairs if the fault is not gradual, or if none of them is cut by then.
+    """
     change = index.line.near(interval.start) if interval.units is not None else None
     return [
         heartbeats for heartbeats in pairs if change and index.line.is_cut(change.done, *heartbeats.pair)
@@ -195,6 +202,7 @@ def _scan_evidence(
     touched = occurrence.touched
     order = [node.name for node in index.nodes]
     margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
+    # Skip scans near a change of the model. ``reach[1]`` holds the pairs of blocks that a scan found cut.
     for t, reach in index.sweeps:
         if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
             continue

@@ -253,6 +253,7 @@ def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> b
 
     An exit caused by another fault, including a restart, does not count.
     """
+    # The event lists the processes that were killed (``gone``) or paused (``pids``).
     if event.get("gone" if claim == "down" else "pids"):
         return False
     earlier_events = [
@@ -313,6 +314,7 @@ def _verify_heal(
         return True, max(on_time or [t for t in times.values() if t is not None]), ""
     verb = "started again" if claim == "down" else "resumed"
     problem = f"{names(missing)} {'was' if len(missing) == 1 else 'were'} not {verb}"
+    # With less than 2 s of observation, the run may have ended before the report.
     if index.observed_until - max(float(due[node] or end) for node in missing) < 2.0:
         return None, None, problem
     return False, None, problem

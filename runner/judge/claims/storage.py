@@ -87,7 +87,7 @@ def _while_armed(
 
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify that a rule affected a call on every target, and that it was removed."""
+    """Verify a system call fault: it affected a call on every target, and its rule was removed."""
     armed = {node: _while_armed(index, kind, node, interval) for node in _targets(occurrence, interval)}
     miss_reason = next(
         (removal["why"] for hits, removal in armed.values() if removal and not hits), "no call was reported"

@@ -59,7 +59,7 @@ class StreamMeasurement(Measurement):
         self._cuts = {key: cut for key, cut in self._cuts.items() if cut.occurrence not in occurrences}
 
     def begun(self, phase: Phase) -> None:
-        """Schedule several samples if the phase is long enough.
+        """Schedule samples of the connections across each active cut, if the phase is long enough.
 
         Paths through NAT exist with or without the cut, so a cut that was too short is sampled afterwards.
         """
@@ -123,6 +123,7 @@ class StreamMeasurement(Measurement):
             self._journal(cut, traffic, nat)
 
     def _plan_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
+        """Schedule a NAT check sample for a cut that ended before it was fully sampled."""
         self._run.ahead(self._run.timeline() + LATE_SAMPLE_S, partial(self._sample_late, cut, nat, last=last))
 
     def _sample_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
@@ -154,6 +155,7 @@ class StreamMeasurement(Measurement):
             emit(self._run.write, NatCheckEvent, trial=cut.occurrence, done=True)
 
     def _is_forgotten(self, cut: _Cut) -> bool:
+        """Return whether the cut's fault occurrence was discarded, so that its samples are obsolete."""
         return self._cuts.get((cut.occurrence, repr(cut.state))) is not cut
 
 

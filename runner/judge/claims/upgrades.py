@@ -21,7 +21,11 @@ GRACE_S = 2.0
 
 
 def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the versions in one interval of a fault occurrence."""
+    """Verify the versions in one interval of a fault occurrence.
+
+    Each target must have been started with the new version, and have only new processes. A later start with
+    another version, an unreported process or a wrong self-reported version disproves the upgrade.
+    """
     start, end = interval.start, index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     change = index.line.near(start)
@@ -86,7 +90,11 @@ def _stale_process(node: str, t: float, occurrence: Occurrence, finding: str) ->
 def _unreported_processes(
     index: JournalIndex, occurrence: Occurrence, node: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
-    """Yield evidence of unreported processes that replaced the upgraded ones."""
+    """Yield evidence of unreported processes that replaced the upgraded ones.
+
+    Two consecutive samples with different process start times (``born``) need a lifecycle event to explain
+    the change.
+    """
     report_times = [float(event["t"]) for event in index.life if event.get("node") == node]
     samples = [
         candidate

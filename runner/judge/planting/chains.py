@@ -33,7 +33,10 @@ def _progress(node: RecordedNode, counters: Collection[str]) -> dict[str, Any]:
 
 
 def _tips(events: Events, nodes: Collection[str], at: float, counters: Collection[str]) -> dict[str, Any]:
-    """Return each progress fact's highest value at ``at``, or its first value if that is later."""
+    """Return each progress fact's highest value at ``at``, or its first value if that is later.
+
+    The progress facts are the [height, hash] pairs, ``height``, and the numeric facts named in ``counters``.
+    """
     latest: dict[str, dict[str, Any]] = {}
     first: dict[str, Any] = {}
     for t, node in samples.replay(events, nodes):
@@ -171,6 +174,8 @@ class Rollback:
         for fact, value in self._previous.items():
             self.is_observed = True
             reported = self._reported.setdefault(fact, [])
+            # At its first poll from the onset on, cap a fact at an earlier value. Unless the rollback is
+            # permanent, lift the cap at the next poll.
             if t >= self._at and node.was_polled(fact):
                 if fact in self._done and not self._lasting:
                     limits.pop(fact, None)
@@ -186,7 +191,10 @@ class Rollback:
 
 
 def _lower(reported: list[Any], current: Any) -> list[Any]:
-    """Return the latest value below both the previous and the current one, or an empty list."""
+    """Return the latest value below both the previous and the current one, or an empty list.
+
+    If a numeric fact has no such value in ``reported``, use one less than the lower of the two.
+    """
     upper_bound = min(_rank(reported[-1]), _rank(current)) if reported else 0
     earlier = [value for value in reported if _rank(value) < upper_bound][-1:]
     return earlier or (

@@ -146,7 +146,11 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
 
 
 def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
-    """Return the keys in ``found`` events that were stored from ``at`` on."""
+    """Return the keys in ``found`` events that were stored from ``at`` on.
+
+    On a chain (``walks``), those are the keys first found from ``at`` on. In any other store, they are the
+    keys whose requests were due from ``at`` on.
+    """
     early: Keys = {}
     late: Keys = {}
     for event in reports:
@@ -184,6 +188,7 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
     result = list(events)
     for index, event in reports:
         result[index] = _without(event, ("of", "twice", "wrong"), {stream: {number}})
+    # A read-back that queries each key, instead of scanning blocks, also lists the key as missing.
     if not workload.get("walks"):
         index = reports[-1][0]
         missing = result[index].get("missing") or {}

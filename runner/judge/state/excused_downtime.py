@@ -19,7 +19,11 @@ from runner.records.participants import participants_of
 
 
 def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
-    """Return the sorted intervals in which each node need not serve, including the grace period."""
+    """Return the sorted intervals in which each node need not serve, including the grace period.
+
+    A node is excused until it first starts, while it restarts, and while it is stopped or may lack a quorum.
+    ``line`` is the history of commanded network states.
+    """
     participants = participants_of(header)
     quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
     times = line.membership.times
@@ -40,7 +44,10 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
 def slow_starts(
     header: RunEvent, life: Iterable[LifeEvent], ready_times: Mapping[str, Sequence[float]]
 ) -> Iterator[tuple[str, Span]]:
-    """Yield each node's times from a start to its readiness, where that was within its start-up grace."""
+    """Yield each node's times from a start to its readiness, where that was within its start-up grace.
+
+    Only starts that took longer than the default grace are yielded. A start after a crash is not excused.
+    """
     limits = grace_limits(header)
     crashed: set[str] = set()
     for event in life:

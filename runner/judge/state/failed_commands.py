@@ -30,7 +30,12 @@ class FailedCommand:
 def failed_commands(
     problems: Iterable[ProblemEvent], life: Sequence[LifeEvent], line: ModelTimeline, processes: ProcessIndex
 ) -> Iterator[FailedCommand]:
-    """Yield the commands that failed or were overdue. A node's own crash leaves them nothing to explain."""
+    """Yield the stop and start commands that failed or were overdue, from the ``problem`` events.
+
+    Each may explain liveness failures from the time at which its node should have run again: for the rest of
+    the run or, if the command was only slow, until the node has started and had its grace. It explains
+    nothing if the node also crashed by itself from then on.
+    """
     for event in problems:
         if not (command := event.get("command")) or "node" not in event:
             continue

@@ -43,7 +43,10 @@ class GraphBaselines:
         self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
 
     def _measure(self, t: float, samples: Sequence[Snapshot], nodes: tuple[str, ...]) -> None:
-        """Add a baseline with each node's median degree. A median of 0 keeps the earlier value."""
+        """Add a baseline with each node's median degree. A median of 0 keeps the earlier value.
+
+        The baseline also accumulates ``mutual``: the reported graphs in which all peers listed each other.
+        """
         baselines = self._memory.graph_baselines
         degrees, mutual = (
             (dict(baselines[-1].degrees), baselines[-1].mutual) if baselines else ({}, frozenset())
@@ -74,12 +77,14 @@ class GraphBaselines:
 
 def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
     """Return each node's degree in a graph; None if the graph was not observed."""
+    # A graph from the nodes' own peer lists.
     if kind not in OBSERVED_GRAPHS:
         graph = snapshot.reported.get(kind)
         if graph is None or (graph.unknown and not graph.is_mutual):
             return None
         peers = graph_algorithms.neighbours(graph.edges, nodes)
         return {node: len(peers[node]) for node in nodes if node not in graph.unknown}
+    # A graph of observed connections. Edges to nodes outside ``nodes`` do not count.
     if kind != "reach":
         edges = snapshot.overlay if kind == "overlay" else snapshot.sockets
         if edges is None:
@@ -88,6 +93,7 @@ def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str,
         if others := edge_counts.keys() - nodes:
             edge_counts = Counter(chain.from_iterable(filter(others.isdisjoint, edges)))
         return {node: edge_counts[node] for node in nodes}
+    # Reachability: groups of nodes (blocks), and the pairs of block numbers that are cut.
     if snapshot.reach is None:
         return None
     members = frozenset(nodes)

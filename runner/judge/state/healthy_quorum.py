@@ -33,9 +33,9 @@ class HealthyQuorums:
         self._longest: dict[tuple[float, float], float] = {}
 
     def at(self, t: float) -> QuorumPeriod:
-        """Return the period that contains ``t``.
+        """Return the period that contains ``t``, with its healthy quorum if there is one.
 
-        A request impairs its targets while it runs. The model does not describe what a Chaos Toolkit
+        A ``request`` step impairs its targets while it runs. The model does not describe what a Chaos Toolkit
         activity does, so no quorum is claimed during one.
         """
         membership, busy_nodes = self._line.membership, frozenset[str]()
@@ -92,7 +92,12 @@ class HealthyQuorums:
     def _period(
         self, changes: Sequence[AppliedState], possible: Members, busy: frozenset[str]
     ) -> QuorumPeriod:
-        """Find a set that is a quorum in every possible membership, or else in at least one."""
+        """Find the running, unimpaired and fully connected nodes that hold a quorum after ``changes``.
+
+        While membership requests are pending, several stakes are ``possible``. The result is certain if the
+        nodes are a quorum with all of them. ``busy`` nodes are handling a request and count as impaired.
+        Without a quorum, the returned period has no healthy nodes.
+        """
         last = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         joins, state = self._line.joins(), last.state
         started = [node for node in self._nodes if joins.get(node, -inf) <= last.at]

@@ -101,6 +101,7 @@ class History(Timeline):
         kind = record["event"]
         if kind == "sample":
             return self._sample(typed(record))
+        # A live run has no index of the whole journal, so it builds one as the events arrive.
         if kind in AHEAD and not self._is_ahead:
             self._index.feed(record)
         if kind == "missed":
@@ -224,6 +225,7 @@ class History(Timeline):
 
     def _unobserved_snapshot(self, t: float) -> Snapshot:
         """Build the snapshot of a time at which no node was observed, and record the interruption."""
+        # ``looked`` holds the times of the previous and the latest sample.
         self.memory.visibility.interrupt(self.memory.looked[1])
         before = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, before)
@@ -265,6 +267,7 @@ class History(Timeline):
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
         zero = self.zero or 0.0
+        # Note a lost host or a failed stop or start command (``lost``), which may explain liveness failures.
         host_loss = self._index.outages.excuses(snapshot.t)
         if host_loss is not None:
             snapshot = replace(snapshot, lost=host_loss.text(zero))
@@ -278,10 +281,12 @@ class History(Timeline):
             for node in (self.roster.nodes if any(self._index.outages) else ())
             if (outage := self._index.outages.hides(node.host, snapshot.t))
         }
+        # A node that moved to another host is unobserved rather than unresponsive until it is found there.
         for name, reason in self._unfollowed.reasons().items():
             view = snapshot.nodes.get(name)
             if view and reason and (view.status, view.answers) == ("running", False):
                 hidden.setdefault(name, reason)
+        # The gap in the observations begins at the previous sample.
         for name in hidden:
             self.memory.visibility.interrupt(self.memory.looked[0], node=name)
         for name in self._hidden - hidden.keys():
@@ -296,7 +301,11 @@ class History(Timeline):
         return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
 
     def _escaped(self, start: float, end: float) -> frozenset[str]:
-        """Return the nodes to which active faults temporarily did not apply in the time range."""
+        """Return the nodes to which active faults temporarily did not apply in the time range.
+
+        A ``place`` event reports that a node was found again, after evading the faults for ``leaked_s``
+        seconds.
+        """
         return frozenset(
             str(event["node"])
             for event in self._index.places

@@ -123,6 +123,7 @@ class JournalIndex(Timeline):
 
         Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
         """
+        # Drop the process samples (``looks``) of each node from the time at which it became unobservable.
         for node in self.nodes:
             outage_starts = [outage.since for outage in self.outages if outage.host == node.host]
             lost_at = self.unfollowed.since(node.name)
@@ -134,6 +135,7 @@ class JournalIndex(Timeline):
                 self.looks[node.name].until = since
             between = self._extra_samples.get(node.name, [])
             between[:] = [sample for sample in between if sample.t < since]
+        # The heartbeats of a pair are unknown from the time at which either node became unobservable.
         for item in (*self.beats.items(), *self.port_beats.items()):
             (a, b, *_), beats = item
             since = min(
@@ -183,10 +185,12 @@ class JournalIndex(Timeline):
             self._process_sample_times.setdefault(node.host, [])
 
     def _ready(self, event: node_events.ReadyEvent) -> None:
+        """Record the time at which a node's readiness check passed."""
         if event.get("up"):
             self.ready_times.setdefault(event["node"], []).append(float(event["t"]))
 
     def _check(self, event: run.CheckEvent) -> None:
+        """Record when a client added an expectation, and what its ``within`` counts from."""
         self.checks[event["name"]] = float(event["t"])
         self.check_origins[event["name"]] = event.get("origin")
 
@@ -213,6 +217,7 @@ class JournalIndex(Timeline):
             super()._step(event)
 
     def _model(self, event: run.ModelEvent) -> None:
+        """Add a network state that the agents applied to the history of commanded states."""
         self.line.add(model_of(event))
 
     def _membership(self, event: run.MembershipEvent) -> None:
@@ -230,6 +235,7 @@ class JournalIndex(Timeline):
         self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
 
     def _sweep(self, event: evidence.SweepEvent) -> None:
+        """Record the time and result of a reachability scan."""
         self.sweeps.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
@@ -241,6 +247,7 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
+        # ``swept`` is the time of the latest reachability scan, and ``sweeps`` lists each scan once.
         scan_time = float(event.get("swept", t))
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
             return  # Reachability was derived from heartbeats, which already count as evidence.
@@ -255,6 +262,7 @@ class JournalIndex(Timeline):
         for host, times in self._process_sample_times.items():
             if event.get("host") in (None, host):
                 times.append(t)
+        # A sample lists only the nodes whose process state or start time changed.
         changed = states.keys() | start_times.keys()
         for node in self.nodes if changed else ():
             if node.name not in changed or event.get("host") not in (None, node.host):
@@ -293,6 +301,7 @@ class JournalIndex(Timeline):
         self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
     def _probe(self, event: run.ProbeEvent) -> None:
+        """Record the result of a Chaos Toolkit probe under the probe's key."""
         self.replies.setdefault(event["key"], Replies()).entries.append(reply_of(event))
 
     def _workload(self, event: workloads.WorkloadEvent) -> None:
@@ -302,6 +311,7 @@ class JournalIndex(Timeline):
         workload_writes.record_outcomes(self.loads, event)
 
     def _found(self, event: workloads.FoundEvent) -> None:
+        """Record the written keys that a workload's read-back returned at one node."""
         workload_reads.record_found(self.loads, event)
 
     def _read(self, event: workloads.ReadEvent) -> None:
@@ -311,16 +321,20 @@ class JournalIndex(Timeline):
         workload_reads.control(self.loads, event)
 
     def _sought(self, event: workloads.SoughtEvent) -> None:
+        """Record the end of a workload's final read-back."""
         workload_reads.record_read_back_end(self.loads, event, self.line)
 
     def _place(self, event: node_events.PlaceEvent) -> None:
+        """Record that a node was discovered, so that it no longer counts as unlocated."""
         self.unfollowed.record(event)
 
     def _storage(self, event: node_events.StorageEvent) -> None:
+        """Record the time at which a node reached a crash point. Other storage events need no handling."""
         if event["what"] == "crash_point":
             self.line.add_crash_point(float(event["t"]), event["node"])
 
     def _blind(self, event: evidence.BlindEvent) -> None:
+        """Record a time range in which the monitor process sent no heartbeats."""
         self.blind.append((float(event["from"]), float(event["to"])))
 
     def _host_stall(self, event: evidence.HostStallEvent) -> None:
@@ -329,12 +343,15 @@ class JournalIndex(Timeline):
             self.stalls.pop()
 
     def _link(self, event: node_events.LinkEvent) -> None:
+        """Record that the connection to a host's agent broke or returned."""
         self.outages.record(event)
 
     def _problem(self, event: node_events.ProblemEvent) -> None:
+        """Mark a node as unlocated if the problem is that no agent can find it."""
         self.unfollowed.record(event)
 
     def _lease(self, event: node_events.LeaseEvent) -> None:
+        """Record an expired lease as a heal, because the agent then removes all faults on its host."""
         self.heals.append({"t": event["t"], "why": "lease"})
 
     def _healed(self, event: run.HealedEvent) -> None:

@@ -224,6 +224,7 @@ class NodeTracker:
         states = self._line.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
+        # Statuses need updating only while some node is stopped, restarting or not ready.
         has_transitions = bool(
             commanded
             or self._just_restarted
@@ -270,6 +271,7 @@ class NodeTracker:
                 memory.ledgers for memory in self._memory.with_layers() if fact in memory.ledgers
             ):
                 ledgers[fact].unchained.update((height, list_length) for height, list_length in heights)
+        # Record the earlier blocks that the nodes reported again.
         if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
@@ -295,6 +297,7 @@ class NodeTracker:
         answers = last_answers if parsed.answers is ... else parsed.answers
         if last_answers is not True or not answers or self._starting:
             self._record_responsiveness(t, name, answers)
+        # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
         if self._wiped and answers and self._has_lost_its_disk(name, t):
             del self._wiped[name]
             self._memory.forget(name)
@@ -352,9 +355,11 @@ class NodeTracker:
         visibility = self._memory.visibility
         visibility.polled(t, node, parsed.requested)
         for fact in parsed.toggled:
+            # A fact that disappeared is unobserved since the previous sample (``looked[0]``).
             if parsed.changed[fact] is None:
                 visibility.interrupt(self._memory.looked[0], node=node, fact=fact)
                 continue
+            # A fact that first appears after the start-up grace was unobserved since the end of that grace.
             if (node, fact) not in self._reported:
                 self._reported.add((node, fact))
                 if t > (due := self._started.get(node, 0.0) + STARTUP_GRACE_S):
@@ -362,7 +367,10 @@ class NodeTracker:
             visibility.resume(t, node=node, fact=fact)
 
     def _record_node_visibility(self, t: float, node: str, answers: bool | None) -> None:
-        """Record that a node has begun or ceased to respond."""
+        """Record that a node has begun or ceased to respond.
+
+        ``answers`` is None if the node was not observed. An interruption is dated to the previous sample.
+        """
         visibility, previous = self._memory.visibility, self._memory.looked[0]
         if answers:
             visibility.resume(t, node=node)
@@ -383,7 +391,11 @@ class NodeTracker:
                 self._grace.begin_judging(node, self._starting.pop(node))
 
     def _response_age_s(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
-        """Return the age of a response in seconds, estimated from the clock offset that it shows."""
+        """Return the age of a response in seconds, estimated from the clock offset that it shows.
+
+        The age is how far ``offset`` lags behind the node's usual offset plus any injected skew. ``clocks``
+        has the clock faults of the recent model states; the lowest skew of the last second is assumed.
+        """
         node_clocks = [state.get(node) for state in clocks] if clocks else ()
         if not node_clocks or not any(node_clocks):
             return self._usual_offsets.setdefault(node, offset) - offset
@@ -413,6 +425,7 @@ class NodeTracker:
         if commanded != "running":
             self._note_stop(node, t, commanded)
             return commanded
+        # A fault has just released the node, so its grace begins, less any part that it has already used.
         if node in self._commanded_out:
             self._commanded_out.discard(node)
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
@@ -437,7 +450,11 @@ class NodeTracker:
         return "running"
 
     def _note_stop(self, node: str, t: float, status: str) -> None:
-        """Record a stop. A paused process that has not responded since its last stop gets no new grace."""
+        """Record that a fault keeps a node down or paused at ``t``, and update its used start-up grace.
+
+        A node that is down gets a full grace again. A paused process that has not responded since its last
+        stop gets only the remainder.
+        """
         if status != "paused":
             self._grace_used_s.pop(node, None)
         elif node not in self._commanded_out and node in self._grace_used_s:

@@ -92,7 +92,10 @@ class PeerDirectory:
             by_host = self._owners.get(entry.ip, set())
         if candidates := by_id & by_host or by_id or by_host:
             return candidates if len(candidates) == 1 else None
+        # An unknown address is an external peer, unless it is loopback or unspecified, which any node may
+        # use.
         if entry.ip is not None and not entry.id:
             return None if entry.ip.is_loopback or entry.ip.is_unspecified else set()
+        # An unknown ID or name may still belong to a node that has not reported its ID yet.
         is_remote = entry.ip is not None and entry.ip.is_global
         return set() if ids_complete or is_remote or entry.host.endswith((".onion", ".i2p")) else None

@@ -81,7 +81,11 @@ class StartupGrace:
         return self._ready_times is None or any(at > since for at in self._ready_times.get(node, ()))
 
     def state(self, node: str, t: float) -> Grace:
-        """Return the grace that a running node has left to become ready."""
+        """Return whether a running node that is not ready yet is still within its start-up grace.
+
+        The result is ``granted`` if the grace excuses it at ``t``, ``unconfirmed`` if it is within its limit
+        but is not known to become ready, and ``none`` if no grace applies.
+        """
         began = self.judged.get(node)
         if began is None:
             return "none"

@@ -18,7 +18,11 @@ _STALE_BUCKET_S = 0.1
 
 
 def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
-    """Record the result of a workload's self-test. The test of ``send`` ends the warm-up."""
+    """Record the result of a workload's self-test. The test of ``send`` ends the warm-up.
+
+    The test of ``find`` or ``read`` checks that it returns a written key and rejects a key that was never
+    sent.
+    """
     load = loads[event["load"]]
     if event["request"] == "send":
         load.ready = float(event["t"])
@@ -31,7 +35,11 @@ def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
 
 
 def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
-    """Record one reader's responses for newly acknowledged writes."""
+    """Record the responses of one node that was queried for newly acknowledged writes.
+
+    A write that is missing or has a wrong value is a stale read. Reads are dated by when they were sent,
+    except in old journals (``load.audits`` is false), where the event's time is used.
+    """
     load, t, reader = loads[event["load"]], float(event["t"]), event["node"]
     if event.get("why"):
         load.reads.failures[reader] = str(event["why"])
@@ -69,6 +77,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     if height is not None and (not read_back.heights or height > read_back.heights[-1]):
         read_back.times.append(t)
         read_back.heights.append(int(height))
+    # The final read-back (audit) replaces the earlier results. ``load.walks`` means that it scans blocks.
     if event.get("audit"):
         read_back.before_audit, read_back.audited_height = read_back.found, height
         read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
@@ -83,6 +92,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     ):
         for stream, first, last in _ranges(load, ranges, t):
             bitsets.setdefault(stream.number, Bitset()).add(first, last)
+    # The ages are the seconds since a block was last known not to exist, and since it was first seen.
     for absent_age, seen_age, keys in event.get("blocks") or ():
         earliest = load.at if absent_age is None else t - absent_age
         for stream, first, last in _ranges(load, keys, t):
@@ -90,9 +100,11 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
 
 
 def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEvent) -> None:
-    """Count the blocks that new keys took to appear.
+    """Record how many blocks the newly found writes took to appear, and when they were seen.
 
-    Without a final read-back, this is also their inclusion time.
+    ``load.waits`` is the histogram of these block counts. In old journals, which have no final read-back
+    (``load.audits`` is false), the sighting also gives the inclusion time: within the last ``SEEN_S``
+    seconds.
     """
     t = float(event["t"])
     for stream, first, last in _ranges(load, event.get("of"), t):
@@ -118,17 +130,27 @@ def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: flo
 
 
 def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
-    """Widen the inclusion times: a node without a final read-back may have had the final block first."""
+    """Move the lower bound of each write's inclusion time back if some node saw the write before it.
+
+    ``load.came_after`` holds the lower bounds, and ``load.first_seen`` the times at which any node first had
+    each write in a block. Both are in ms since the workload began; 0 means never. A node that did not
+    complete its final read-back contributes no bounds, but it may have had the write's block before the other
+    nodes.
+    """
     for stream_number, earliest_ms in load.came_after.items():
         for index, seen_ms in enumerate(load.first_seen.get(stream_number, array("I"))[: len(earliest_ms)]):
             if 0 < seen_ms < earliest_ms[index]:
+                # The block may have existed for up to ``SEEN_S`` seconds before it was seen.
                 earliest_ms[index] = max(1, seen_ms - round(1000 * SEEN_S))
 
 
 def _note_inclusion(
     load: WorkloadHistory, stream: Stream, numbers: range, earliest: float, latest: float
 ) -> None:
-    """Keep the interval in which the writes' block appeared, from the node at which it was seen first."""
+    """Keep the interval in which the writes' block appeared, from the node at which it was seen first.
+
+    ``load.came_after`` holds each write's ``earliest`` time, and ``load.came`` its ``latest`` time.
+    """
     # Each column has one time per write, in ms since the workload began. 0 means not yet seen.
     latest_column, earliest_column = (
         columns.setdefault(stream.number, array("I")) for columns in (load.came, load.came_after)
@@ -137,6 +159,7 @@ def _note_inclusion(
         column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
     latest_ms, earliest_ms = (max(1, round((t - load.at) * 1000)) for t in (latest, earliest))
     writes = slice(numbers.start, numbers.stop)
+    # Overwrite the whole range at once if it is all unseen or all seen later; otherwise go write by write.
     if not any(latest_column[writes]) or min(latest_column[writes]) > latest_ms:
         latest_column[writes], earliest_column[writes] = (
             array("I", [ms]) * len(numbers) for ms in (latest_ms, earliest_ms)
@@ -153,6 +176,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)
     absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
+    # Note the readers that need not respond now, and those whose disk a fault wiped during the workload.
     load.away = frozenset(
         reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
     )

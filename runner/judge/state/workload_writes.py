@@ -72,6 +72,8 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         load.busy.append((t, float(busy)))
     for node, report in event["nodes"].items():
         stream = load.streams[node]
+        # Note the periods since the previous report (``heard``) in which the load generator lagged behind its
+        # schedule, or its host was short of CPU.
         if late_s >= LATE_S:
             stream.late.append((stream.heard, t, late_s))
         if float(event.get("busy") or 0.0) > BUSY:
@@ -144,7 +146,11 @@ def check_due(stream: Stream, number: int, t: float) -> None:
 def finalize(
     loads: WorkloadHistories, occurrences: Collection[Occurrence], begun: float | None, closed: float
 ) -> None:
-    """Derive what needs the whole journal: the extent of the faults, and the requests during each."""
+    """Derive what needs the whole journal: the extent of the faults, and the requests during each.
+
+    ``begun`` and ``closed`` are the start and end of observation. ``loads.needed`` becomes the end of the
+    last fault, until which the workloads had to keep sending.
+    """
     record_baseline_period(loads, occurrences, begun)
     loads.needed = max(
         (min(occurrence.end or occurrence.start, closed) for occurrence in occurrences), default=loads.needed

@@ -141,7 +141,10 @@ def _possible_targets(plan: Plan, step: str) -> set[str]:
 
 
 def last_fault_end_s(plan: Plan) -> float | None:
-    """Return the end time of the last fault, or None if unknown or if an effect is permanent."""
+    """Return the end time of the last fault, or None if unknown or if an effect is permanent.
+
+    Baseline link conditions (``plan.normal``) count as a permanent effect.
+    """
     ends = [occurrence.end_s for occurrence in plan.occurrences]
     known_ends = [end for end in ends if end is not None]
     return (

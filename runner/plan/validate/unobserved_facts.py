@@ -144,6 +144,8 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
+    # Some group must report the fact, and every group if the condition is about all nodes. Helpers need not,
+    # nor clients if another client reports it.
     for name in (fact, getattr(subject, "per", None)):
         is_reported_by_client = any(group.is_client and group.reports(str(name)) for group in groups)
         required_groups = (

@@ -86,6 +86,7 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
         {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
     for occurrence in plan.occurrences:
+        # An activity's effect is not modeled.
         if occurrence.fault.beside:
             continue
         if occurrence.fault.timed and any(span.start_s == span.end_s for span in occurrence.spans):
@@ -147,7 +148,11 @@ def _no_op_skew(occurrence: PlannedOccurrence) -> str:
 
 
 def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[float], shaped: bool) -> str:
-    """Return why a sustained fault never changes the model, or an empty string if it does."""
+    """Return why a sustained fault never changes the model, or an empty string if it does.
+
+    ``times`` are the plan's change times, at which the model is compared with and without the fault. With
+    ``shaped``, link conditions are compared too.
+    """
     if reason := _no_op_skew(occurrence):
         return reason
     is_no_op_alone, is_masked_by_cuts = True, "shaped" in occurrence.fault.claims()

@@ -79,7 +79,11 @@ def _entry(entry: _Record) -> _Record:
 
 
 def _outcomes(outcomes: _Record) -> _Record:
-    """Add the ``causes`` of the failed requests to one node."""
+    """Add the ``causes`` of the failed requests to one node.
+
+    ``causes`` is inferred from the wording of each failure's reason. An entry that already has it is
+    unchanged.
+    """
     ranges_by_cause: dict[str, list[str]] = {}
     for outcome in () if "causes" in outcomes else ("refused", "unknown"):
         for reason, ranges in (outcomes.get(outcome) or {}).items():
