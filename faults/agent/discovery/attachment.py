@@ -92,6 +92,7 @@ class AttachedNodes:
             in_host_namespace = os.stat(processes.namespace).st_ino in self._host_namespaces
         except OSError:
             return None  # it has ended meanwhile
+        # ``doubts`` counts those consecutive polls.
         place.doubts = place.doubts + 1 if in_host_namespace else 0
         return None if 0 < place.doubts < _SCANS_TO_CONFIRM else processes
 
@@ -145,13 +146,16 @@ class AttachedNodes:
             addresses=[_validated_address(spec.name, address) for address in raw.get("addresses") or ()],
         )
         node = Node(spec, location)
+        # Only a node whose container the runner can replace may be absent or have a running version.
         node.absent, node.version = (
             spec.replaceable and bool(raw.get("absent")),
             (string_field(raw, "running") or spec.version) if spec.replaceable else None,
         )
+        # A present node counts as started. ``nothing`` suspends discovery.
         node.begun, location.nothing = not node.absent, undiscoverable
         if node.absent:
             location.addresses = (_placeholder_address(spec.name),)
+        # A node is restarted by the agent (``run``), by a host command (``back``) or by its supervisor.
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
@@ -226,7 +230,10 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a systemd unit's commands; only ``state`` if the node has another way to be started."""
+    """Return a systemd unit's commands; only ``state`` if the node has another way to be started.
+
+    The result is empty unless the node's description finds it by unit.
+    """
     if not isinstance(unit := raw["find"].get("unit"), str):
         return {}
     commands = unit_commands(unit)

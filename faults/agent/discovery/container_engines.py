@@ -66,7 +66,7 @@ def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[s
 
 
 def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]:
-    """Return a container's ``down``, ``back`` and ``state`` commands for an engine's CLI."""
+    """Return the commands that stop (``down``), restart (``back``) and inspect (``state``) a container."""
     # ``stop`` suspends a restart policy, but alone it sends SIGTERM to an instance that the policy has just
     # started. The resulting exit code could not be told from that of a crash.
     kill_and_stop = '"$@" kill "$0" >/dev/null 2>&1; exec "$@" stop --time 0 "$0"'

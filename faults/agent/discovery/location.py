@@ -130,7 +130,11 @@ class NodeLocation:
 
     @property
     def others(self) -> tuple[str, ...]:
-        """The other source addresses that the node may use."""
+        """The other source addresses that the node may use.
+
+        These are its secondary and link-local (``beside``) addresses and, in a private namespace, the
+        addresses that were not configured.
+        """
         return (*self.addresses[1:], *self.beside, *(self.undeclared if self.own else ()))
 
     def reset(self, what: Description | None) -> None:
@@ -143,6 +147,7 @@ class NodeLocation:
 
     def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
+        # Discovery is suspended until the node has a replacement.
         if self.nothing:
             return None
         running_main = self._running_main(foreign)
@@ -214,11 +219,13 @@ class NodeLocation:
         if self._netlink is None:
             return False
         global_addresses, link_local = _read_addresses(self._netlink)
+        # Configured addresses (``given``) never change. Only the other addresses are recorded.
         if self.given:
             self.undeclared = tuple(
                 address for address in (*global_addresses, *link_local) if address not in self.given
             )
             return False
+        # ``beside`` holds the link-local addresses.
         if (not global_addresses and not link_local) or (global_addresses, link_local) == (
             self.addresses,
             self.beside,

@@ -13,7 +13,11 @@ from faults.agent.node_state import Emit, Node, PendingReplacement
 
 
 def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> bool:
-    """Ask the runner to replace the node if its start needs that; return whether the start must wait."""
+    """Ask the runner to replace the node if its start needs that; return whether the start must wait.
+
+    A replacement is needed if the node's container does not exist yet, is to be wiped, or has another version
+    than the desired one. ``resume`` continues the start afterwards.
+    """
     if node.replacement is not None:
         return True
     version = node.want.version or node.spec.version
@@ -28,6 +32,7 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
 
 def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
     """Kill processes of the old container if its restart policy has revived it during a replacement."""
+    # This applies only during the replacement of a node that has a restart command (``back``).
     for pid in pids if node.replacement is not None and node.spec.back else ():
         node.released_at = now()
         with contextlib.suppress(ProcessLookupError):
@@ -35,7 +40,7 @@ def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
 
 
 def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> None:
-    """Report the wipe, if any, and resume the start. Raises ValueError if none was requested.
+    """Complete a container's replacement, and resume its start. Raises ValueError if none is pending.
 
     ``gone`` is whether the wipe removed all data (None: unknown), and ``why`` gives the evidence.
     """
@@ -48,6 +53,7 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
     if pending.wiped_at is not None:
         emit("wiped", node=node.name, gone=gone, why=why, at=pending.wiped_at)
     node.released_at = now()
+    # Do not start a node that must be down or is being terminated.
     if not node.unwanted:
         node.expected = False
         pending.resume()
@@ -55,6 +61,7 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
 
 def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
     """Return the function that asks the runner for the node's next start, if the runner performs it."""
+    # The runner performs either all starts, or only the first start of each new container.
     if node.spec.runner_starts == "all" or (node.spec.runner_starts and node.is_new):
         return partial(emit, "start_due", node=node.name)
     return None
@@ -66,6 +73,7 @@ def finish_start(node: Node, error: str | None) -> bool:
     if on_finished is None:
         raise ValueError(f"{node.name} is not being started")
     interrupted = node.is_start_interrupted
+    # A replacement container stays new until one of its starts completes.
     node.is_new = node.is_new and (interrupted or error is not None)
     on_finished(error)
     return interrupted

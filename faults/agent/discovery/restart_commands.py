@@ -44,6 +44,9 @@ def run_restart_command(
 
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
+
+    ``awaited`` receives (pid, error). It is stored in ``node.awaited`` for as long as this start is pending.
+    With ``delegate``, the runner performs the start instead of the command.
     """
     state_before_start, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
 
@@ -63,7 +66,10 @@ def run_restart_command(
             _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
 
     def after_failure(error: str, state: SupervisorState) -> bool:
-        """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes."""
+        """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes.
+
+        ``state.instance`` changes with each start of the node. Always return True, to end the polling.
+        """
         if state_before_start.status and state.instance not in ("", state_before_start.instance):
             await_process()
         else:
@@ -79,11 +85,16 @@ def run_restart_command(
             finish(error, CommandFailure)
 
     def start_if_stopped(state: SupervisorState) -> bool:
-        """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
+        """Queue the restart command and return True, or return False to poll the state again.
+
+        A running or restarting node is left to its restart policy until the deadline, because the command
+        would kill the policy's instance.
+        """
         nonlocal state_before_start, exit_count
         if state.status in ("running", "restarting") and now() < deadline:
             return False
         state_before_start, exit_count = state, node.exit_count
+        # The command resets the supervisor's restart counter, which may have shown a failed start.
         if node.restart_offset is not None and state.status in ("running", "restarting"):
             has_failed = (state.restarts or 0) > node.restart_offset + exit_count
             node.is_counter_lost = has_failed or state.status == "running"
@@ -102,7 +113,11 @@ def run_restart_command(
 
 
 def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorState) -> bool:
-    """End the wait for a started node if it has exited unseen; return whether it has."""
+    """End the wait for a started node if it has exited unseen; return whether it has.
+
+    ``crashed`` receives the exit code. An exit does not count if a process of the node is known, or if the
+    node is meant to be down (``unwanted``).
+    """
     if state.status not in ("exited", "restarting") or node.pid is not None or node.unwanted:
         return False
     node.awaited = None
@@ -113,7 +128,10 @@ def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorSt
 def _poll_state(
     loop: Loop, node: Node, awaited: Awaited, handle: Callable[[SupervisorState], bool], delay_s: float
 ) -> None:
-    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends."""
+    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends.
+
+    The wait has ended once ``node.awaited`` is no longer the callback ``awaited``.
+    """
 
     def on_state(state: SupervisorState) -> None:
         if node.awaited is awaited and not handle(state):
@@ -159,6 +177,8 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
 
     A late restart is better than two instances. To allow for backoff, the timeout is 1 s plus twice the
     supervisor's last delay, up to ``_APPEAR_TIMEOUT_S``.
+
+    ``seen`` is the callback for the new process, and stays in ``node.awaited`` during the wait.
     """
 
     def on_timeout() -> None:
@@ -178,7 +198,7 @@ def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
 
 
 def _run_next(loop: Loop, node: Node) -> None:
-    """Start the node's first queued command that is still needed."""
+    """Start the first command in the node's queue (``orders``) that is still needed."""
     while node.orders and not node.orders[0].wanted():
         node.orders.pop(0)
     if not node.orders:
@@ -218,6 +238,7 @@ def is_stopping(node: Node) -> bool:
     """Return whether a replacement or the ``down`` command is running, and so will stop any new process."""
     if node.replacement is not None:
         return True
+    # ``orders`` is the node's queue of host commands, of which the first is running.
     return bool(node.spec.down and node.orders and node.orders[0].argv == node.spec.down)
 
 

@@ -105,6 +105,7 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
 
     Does nothing if the node is already running or its private namespace contains any process.
     """
+    # ``back`` is a host command that restarts the node. Without one, its command line is run again.
     if "back" in record:
         error = None if _is_running(record) else host_command.run(record["back"], _RESTART_TIMEOUT_S)
         # A removed container can never be restarted, so its record would stay forever.

@@ -86,10 +86,12 @@ class NodeTracker:
         released = []
         for name, description in wanted.items():
             node, location = self._nodes[name], _location(self._nodes[name])
+            # Skip an unchanged description. ``nothing`` means that the node currently has none.
             if description == (None if location.nothing else location.what):
                 continue
             self._clocks.leave(node)
             self._nodes.leave(node)
+            # A location is ``away`` while it has no network namespace.
             released += [] if location.away else [node]
             location.reset(description)
             node.known = {}
@@ -146,7 +148,7 @@ class NodeTracker:
         self._loop.after(min(max(interval_s, cpu_s / _MAX_CPU_FRACTION), _MAX_POLL_S), self._tick)
 
     def _any_down(self) -> bool:
-        """Return whether any node must stay down, in which case its supervisor may restart it."""
+        """Return whether a discovered node is down or being replaced; its supervisor may restart it."""
         return any(
             node.place.found and (node.want.status == DOWN or node.replacement)
             for node in self._nodes.all.values()
@@ -209,6 +211,7 @@ class NodeTracker:
     def _release_namespace(self, node: Node) -> bool:
         """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
         location = _location(node)
+        # Do nothing if it is already released, if the agent starts the node in it, or if it has processes.
         if location.away or node.forked or self._nodes.members([node])[node.name]:
             return False
         if self._attached.in_host_namespace(location) or location.is_bind_mounted():
@@ -248,6 +251,7 @@ class NodeTracker:
         if node.forked and node.pid is not None and not external_members and not moved:
             return  # the agent just started this process, with its faults already applied
         is_faulted = self._timeline.concerns(node.name, moved=moved) and bool(members)
+        # A new process of a running, unfaulted node needs neither faults nor an event.
         if reason is None and not is_faulted and not had_no_processes and node.ended_at is None:
             return
         self._apply(node, external_members, reason or "a new process appeared", moved=moved, held=is_faulted)
@@ -256,6 +260,8 @@ class NodeTracker:
         """Watch the node's main process, and record its supervisor and identity for a later restart."""
         if main is not None:
             self._nodes.watch_main(node.name, main.pid)
+            # A parent other than init or the agent is taken as the supervisor. Nothing is recorded while the
+            # node must be down or is being terminated (``unwanted``).
             if main.parent not in (0, 1, self._own_pid) and main.pid == node.pid and not node.unwanted:
                 node.supervisor, node.command = main.parent, command_line(main.pid)
             if node.revival and not node.unwanted:
@@ -263,9 +269,11 @@ class NodeTracker:
 
     def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
         """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
+        # This concerns only nodes that the agent starts itself (``forked``).
         if not new_members or not node.forked:
             return
         started_at = min(map(start_time, new_members))
+        # The node is down or has exited, so the new process shows the supervisor's restart delay.
         if node.unwanted or node.ended_at is not None:
             node.supervisor_s = max(0.0, started_at - (node.ended_at or started_at))
         elif any(
@@ -293,6 +301,7 @@ class NodeTracker:
         unfaulted_since = min(start_times, default=polled_at or now())
         if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process
             unfaulted_since = max(polled_at, unfaulted_since)
+        # Count the unfinished steps, including this call. The last one emits the event.
         pending = 1
 
         def step_done(_: object = None) -> None:
@@ -304,6 +313,7 @@ class NodeTracker:
         if node.want.status in (DOWN, PAUSED) and new_members and node.task is None and not node.starting:
             pending += 1
             self._nodes.reapply_status(node, unfaulted_since, step_done)
+        # Apply any clock skew to the new processes.
         if self._clocks.holds(node.name) and new_members:
             pending += 1
             self._clocks.follow(node, step_done)

@@ -123,6 +123,7 @@ class SocketChannel:
             if self._client:
                 self._client.send(numbered)
             return
+        # The high bits of a reply's ID hold the connection number, which is removed before sending.
         match = _ID.match(line)
         if self._client and match and int(match[1]) >> _ID_BITS == self._connection_number:
             request_id = int(match[1]) & ((1 << _ID_BITS) - 1)
@@ -166,6 +167,7 @@ class SocketChannel:
         except (ValueError, KeyError, TypeError):
             connection.close()
             return
+        # ``holder`` queries which run has locked this host, and needs no handshake.
         if action == "holder":
             connection.send(encode({"id": request_id, "ok": self._describe()}))
         elif action != "hello":
@@ -187,6 +189,7 @@ class SocketChannel:
             previous.close()
         connection.ended = self._client_ended
         self._connection_number += 1
+        # ``left`` records whether a client has ever connected.
         self._hello = {**hello, "again": self.left}
         self.left = True
         self._events.acknowledge(last_seen_event)

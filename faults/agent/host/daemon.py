@@ -206,6 +206,7 @@ class Daemon:
 
     def _greeting(self, hello: Mapping[str, Any]) -> Mapping[str, Any]:
         """Record the client's runner process and owner, and return the daemon's fields for ``hello``."""
+        # Exclude the client and its ancestors from the nodes' processes. The runner may be one of them.
         ancestors = self._server.foreign.serve(self._channel.peer)
         runner_process = hello.get("process")
         self._runner = next(
@@ -215,6 +216,7 @@ class Daemon:
             self._holder["owner"] = str(hello["owner"])
             self._publish_claims(self._claimed_nodes)
         self._undo.holder = dict(self._holder)
+        # ``undone`` lists the undo records that were already undone, and ``left`` those that failed.
         return {
             "run": self._holder["run"],
             "boot": boot_id(),

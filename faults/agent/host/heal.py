@@ -92,6 +92,7 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
             return folder.lock({"run": "heal", "owner": f"process {os.getpid()}"})
         if folder.removed:
             raise FileNotFoundError(folder.name)
+        # A local lab agent's client is its parent process, so it always counts as in use.
         if (holder := folder.holder()) and holder["run"] == LAB:
             return {**holder, "client": True}
         daemon = _query_status(folder)

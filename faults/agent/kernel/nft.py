@@ -222,6 +222,8 @@ def lookup(name: str, number: int, register: int, *, into: int | None = None, mi
     """Match if the register's value is in the set or, with ``missing``, is not in the set.
 
     For a map, load the mapped value into register ``into``.
+
+    ``name`` is the set, and ``number`` its ID within the transaction.
     """
     # NFTA_LOOKUP_: SET (1), SREG (2), SET_ID (4), DREG (3), FLAGS (5, where 1 inverts the match).
     body = [attr(1, text(name)), attr(2, _be32(register)), attr(4, _be32(number))]
@@ -240,12 +242,12 @@ def count_in_set(name: str, number: int, register: int, timeout_ms: int) -> byte
 
 
 def verdict(code: int) -> bytes:
-    """End with a verdict: ACCEPT or DROP."""
+    """Encode the expression that ends a rule with a verdict: ACCEPT or DROP."""
     return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, attr(1, _be32(code)))))
 
 
 def go_to(chain: str) -> bytes:
-    """Continue in another chain without returning (``goto``)."""
+    """Encode the expression that continues in another chain without returning (``goto``)."""
     goto_verdict = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
     return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, goto_verdict)))
 
@@ -335,6 +337,7 @@ class Nft(Netlink):
     def generation(self) -> int:
         """Return the ruleset generation, which any transaction in this namespace increments."""
         reply = self.ask(_SUBSYSTEM | _GETGEN, 0, _nfgenmsg(0))[0]
+        # Attribute 1, after the 4-byte netfilter header, is NFTA_GEN_ID.
         return int(struct.unpack(">I", attributes(reply[4:])[1])[0])
 
     def has_table(self, name: str, *, family: int = NFPROTO_IPV4) -> bool:

@@ -36,7 +36,7 @@ class AgentStream:
         self.send_line(json.dumps(message, separators=(",", ":")).encode())
 
     def send_line(self, line: bytes) -> None:
-        """Send an encoded line, appending the newline."""
+        """Send an encoded line, appending the newline. End the stream if the output buffer overflows."""
         was_buffering = bool(self._output)
         self._output += line + b"\n"
         if len(self._output) > _MAX_BUFFERED_BYTES:
@@ -59,6 +59,7 @@ class AgentStream:
             self._on_end()
 
     def _on_ready(self, events: int) -> None:
+        """Handle epoll events: flush buffered output if writable, and read on any other event."""
         if events & select.EPOLLOUT and self._output:
             self._flush()
             if not self._output:

@@ -14,6 +14,7 @@ def pids_in(folder: str) -> list[int]:
     """Return the PIDs in a cgroup and its descendants. A missing cgroup has none."""
     pids: list[int] = []
     for cgroup, _, files in os.walk(folder):
+        # Skip the cgroups of CRI-O's conmon processes, which are not part of their container.
         if "cgroup.procs" in files and _MONITOR not in os.path.basename(cgroup):
             try:
                 with open(os.path.join(cgroup, "cgroup.procs")) as file:

@@ -194,6 +194,7 @@ class Monitor:
                 traffic = {
                     kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in traffic.items()
                 }
+            # For a port-specific partition, the remaining checks are limited to the blocked port numbers.
             blocked_ports = {
                 port
                 for (_, receiver), cut in ports.items()
@@ -263,9 +264,11 @@ class Monitor:
         request.ok({})
 
     def _do_heights(self, request: Request) -> None:
+        """Set the block heights to query next, and reply with the keys that are not height queries."""
         request.ok({"unknown": self._observer.heights(request.fields["of"], request.fields.get("calls"))})
 
     def _do_amend(self, request: Request) -> None:
+        """Replace fields of the sampled queries; ``of`` maps each query's key to its new fields."""
         self._observer.amend(request.fields["of"])
         request.ok({})
 

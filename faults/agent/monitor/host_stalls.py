@@ -57,6 +57,7 @@ def lost_time(
     node_readings = [
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
+    # Leave out the nodes that their own cgroups throttled (``limited_s`` has grown).
     waits = [
         _waited_s(earlier, later, elapsed_s)
         for earlier, later in node_readings
@@ -73,6 +74,7 @@ def lost_time(
     withheld_s = elapsed_s - used_s / capacity
     delays = {"cpu": waited_s, "throttled": host_delays.throttled, "steal": host_delays.steal}
     if host_delays.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
+        # I/O and memory pressure count only if they took nearly the whole period.
         delays |= {"cpu": 0.0, "throttled": max(host_delays.throttled, waited_s)}
     delays |= {
         name: pressure_s
@@ -81,6 +83,7 @@ def lost_time(
     }
     cause = max(delays, key=delays.__getitem__)
     lost_s = min(max(delays[cause], late_s), withheld_s)
+    # A stall must reach both a minimum duration and a minimum fraction of the period.
     if lost_s < max(FREEZE_S, STARVED * elapsed_s):
         return None
     # No counter explains the lateness: this process either waited for a CPU, or was suspended.
@@ -169,7 +172,11 @@ class HostStallDetector:
     def _report_stall(
         self, before: Reading, after: Reading, frozen_since: float | None, late_s: float
     ) -> None:
-        """Report the period if it was mostly lost; otherwise the freeze at its end, if there was one."""
+        """Report the period if it was mostly lost; otherwise the freeze at its end, if there was one.
+
+        ``frozen_since`` is the last tick before a freeze, if any, and ``late_s`` the timer's lateness. A
+        ``stall`` is (seconds lost, cause).
+        """
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
         start, stall = before.at, measure(before, late_s=0.0)
         if frozen_since is not None and (stall is None or stall[0] < late_s):
@@ -184,6 +191,7 @@ class HostStallDetector:
         names = list(running)[:: max(1, -(-len(running) // SAMPLED_NODES))]  # the step is rounded up
         sampled = {name: _with_descendants(running[name]) for name in names}
         self._node_count = len(running)
+        # A large network keeps its selection for a while. A small one is resampled every period.
         self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
         if sampled != self._sampled:
             self._sampled = sampled

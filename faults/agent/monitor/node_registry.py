@@ -166,7 +166,9 @@ class WatchedNodes:
         """Replace the nodes on other hosts (name → addresses)."""
         remote: dict[str, WatchedNode] = {}
         for name, (address, *others) in addresses.items():
+            # Nodes that share an address get different slots, and so different probe ports.
             slot = sum(other.address == address for other in remote.values())
+            # Remote nodes have negative indexes and no namespace.
             remote[name] = WatchedNode(
                 name, -1 - len(remote), address, _NO_NAMESPACE, (0, 0), slot, others=tuple(others)
             )

@@ -75,6 +75,7 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     shared_inodes = {
         namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
     } | {home}
+    # A node with a private namespace and no cgroup owns every process in that namespace.
     summaries = {
         node.identity[1]: _NO_PROCESSES
         for node in nodes
@@ -104,6 +105,7 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
         _close_cached(name)
     if len(_non_auxiliary) > 2 * len(all_pids) + 1000:  # most of them have ended
         _non_auxiliary.clear()
+    # The other nodes are identified by their cgroup, or by the PIDs that the agent has listed.
     by_cgroup_or_pids = {
         node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
         for node in nodes
@@ -159,7 +161,10 @@ def _summarize_cgroup(node: WatchedNode) -> ProcessSummary:
 
 
 def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
-    """Add a process to a summary, unless it is excluded. Raises OSError if it has exited."""
+    """Add a process to a summary, unless it is excluded. Raises OSError if it has exited.
+
+    The agent's own session and auxiliary programs are excluded.
+    """
     if os.getsid(int(pid)) == os.getsid(0):
         return summary
     fd = os.open(f"/proc/{pid}/stat", _READ_FLAGS)  # in half the time of a file object

@@ -81,9 +81,11 @@ class _Target:
         A query that is due within half an interval is sent in this round.
         """
         entry = self.entry
+        # Wait while the previous query is in flight, or until the next due time (``next``).
         if self.exchange is not None or now < self.next - every / 2:
             return None
         query = entry.question
+        # A query by block height needs a new height, and its previous outcome must have been reported.
         if entry.by_height:
             if self.next_height is None or self.outcome is not None:
                 return None
@@ -207,10 +209,12 @@ class RoundObserver:
         self._table = None
         self._pending_parts = 1  # sending the queries is one part
         self._round_due_at = due_at
+        # Only small single-host networks are scanned, and less often while no fault is near.
         is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
         if config.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
             self._scanned_at = now
             self._start_scan(round_id)
+        # A large network without recent changes reads its connections less often.
         is_calm = now - self._last_activity > CALM_S and len(self._nodes) > SCANNED_NODES
         self._skips_connections = is_calm and not self._skips_connections  # every second round
         if config.sockets:
@@ -272,6 +276,7 @@ class RoundObserver:
                 target.sent = self._round_started_at
                 exchange = self._router.ask(query, timeout, self._outcome_callback(round_id, target))
                 target.exchange = exchange if exchange.done is not None else None  # may fail immediately
+            # The query is still in flight from an earlier round. ``seldom`` queries may skip rounds.
             elif target.exchange is not None and not target.entry.seldom:
                 self._pending_parts += 1
                 target.exchange.done = self._outcome_callback(round_id, target)
@@ -296,10 +301,11 @@ class RoundObserver:
                 self._close(round_id)
 
     def _close(self, round_id: int) -> None:
-        """Emit the changes of this round. Under backpressure, keep responses for a later sample."""
+        """End a round and emit its sample. Under backpressure, keep the responses for a later sample."""
         config = self._config
         if round_id != self._round or config is None:
             return
+        # The last timer is this round's deadline.
         self._timers[-1].cancel()
         self._pending_parts = 0
         now = monotonic()
@@ -325,7 +331,12 @@ class RoundObserver:
         )
 
     def _collect_outcomes(self) -> dict[str, Any]:
-        """Collect the query outcomes since the last sample."""
+        """Collect the query outcomes since the last sample.
+
+        By query key, ``answers`` has True or the failure, ``bodies`` the changed responses and ``stamps``
+        their times. ``asked`` has the queried block heights, and ``sent`` the start of the round of each
+        query that was sent in an earlier round.
+        """
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}
         timestamps: dict[str, float] = {}

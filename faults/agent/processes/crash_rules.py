@@ -42,7 +42,11 @@ class Exit(NamedTuple):
 
     @property
     def only_program(self) -> bool:
-        """Whether no other process could be the node's program."""
+        """Whether no other process could be the node's program.
+
+        That is so if it started about as early as any running program, no unrelated program is running, no
+        process of the node has listened on a socket, and it is not a shell utility.
+        """
         return self.early and self.alone and not (self.node_listens or self.utility)
 
     @property
@@ -54,16 +58,20 @@ class Exit(NamedTuple):
 def classify(ended: Exit) -> str:
     """Return ``CRASH``, ``HELPER``, or ``UNCERTAIN`` if the process could have been either."""
     long_lived = ended.lived_s >= SHORT_LIVED_S
+    # Without an exit code, a failure cannot be confirmed.
     failure_kind = UNCERTAIN if ended.code is None else CRASH
+    # A long-lived process crashed if it was a server, whatever its exit code, or got a fatal signal.
     if long_lived and (ended.listened or ended.code in _FATAL):
         return CRASH
     if ended.code == 0 or ended.utility:
         return HELPER
+    # It failed, and was evidently the node's program (``known``: by its command line).
     if ended.listened or ended.known or (ended.only_program and long_lived):
         return failure_kind
     if ended.only_program and ended.lived_s >= _STARTED_S:
         if ended.code in _FATAL:
             return CRASH
         return UNCERTAIN if ended.repeated else HELPER  # a crash loop looks like a retried init step
+    # One of several programs that started together may be part of the node, if it ran long enough.
     min_lifetime_s = _COMPANION_S if ended.node_listens else SHORT_LIVED_S
     return UNCERTAIN if ended.early and not ended.alone and ended.lived_s >= min_lifetime_s else HELPER

@@ -115,6 +115,7 @@ class CrashWatch:
 
     def coverage(self) -> dict[str, Any]:
         """Return the watched nodes, and for how many seconds wrappers have run without their program."""
+        # ``program_seen`` is the last time at which the node's program was running, or not expected to.
         absent_s = {
             name: self._scanned_at - tree.program_seen
             for name, tree in self._trees.items()
@@ -180,6 +181,7 @@ class CrashWatch:
                 )
             else:
                 node_by_inode[location.inode] = node
+        # New processes are attributed by network namespace, and listed only if there are local nodes.
         for pid in self._new_processes.since_last_call() if node_by_inode else ():
             with contextlib.suppress(OSError, KeyError):
                 yield node_by_inode[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
@@ -207,6 +209,7 @@ class CrashWatch:
         process.main |= process.pid == tree.node.pid
         process.executable = process_info.executable(process.pid) or process.executable
         process.command = command_line(process.pid) or process.command
+        # A listening process needs no more inspection. Its command line identifies the node's program.
         if process.is_program and process_info.listens(process.pid, process.parent):
             process.listens = tree.listens = True
             process.inspect_at = float("inf")
@@ -222,11 +225,14 @@ class CrashWatch:
         os.close(process.pidfd)
         del tree.processes[process.pid]
         node = tree.node
+        # Ignore exits that the agent caused (``released_at`` is when it last killed or released the node's
+        # processes), and that of the main process, which is reported elsewhere.
         by_fault = node.unwanted or node.expected or process.seen <= node.released_at
         if by_fault or process.main or process.pid == node.pid:
             return
         exit_facts = tree.describe(process, code)
         kind = classify(exit_facts)
+        # Remember what this exit shows about the node's program, for later exits and for ``coverage``.
         tree.needs_program |= exit_facts.needs_successor
         if code != 0 and process.is_program:
             tree.last_failure = process.command

@@ -39,6 +39,7 @@ class PausedProcesses:
     def resume(self, node: str) -> None:
         """Resume a node's recorded processes, including former members, and close their records."""
         for record in self._records.pop(node, {}).values():
+            # ``n`` is the record's number in the undo log.
             if record["n"]:
                 undo(record)
                 self._undo.done(record["n"])

@@ -126,6 +126,7 @@ class Nodes:
         node = self.all[name]
         node.begun = True
         callback = done or _ignore_start
+        # The node's container has yet to be created. ``unwanted``: it must be down or is being terminated.
         if node.absent:
             if not node.unwanted:
                 self._bring_up(node, why)
@@ -141,6 +142,7 @@ class Nodes:
             self.storage.when_idle(
                 name, lambda: self.start(name, why, done) if node.begun else callback(name, None, None)
             )
+        # ``back`` is the host command that restarts an attached node.
         elif node.spec.back:
             on_appeared, on_crashed = (
                 partial(on_result, why, callback, node)
@@ -151,6 +153,7 @@ class Nodes:
             overdue = None if delegate else partial(self._start_overdue, node)
             run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
         else:
+            # The agent starts the process itself. ``logged`` is the log's size before this start.
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
             try:
@@ -176,6 +179,7 @@ class Nodes:
             self._emit("started", node=node.name, pid=pid, why=reason, **log_size_field, **version_field)
             node.ended_at = None
             self.started(node.name)
+            # The node runs again, so the undo record for restarting it is no longer needed.
             if node.revival:
                 node.revival.done()
         elif error is not None and (reason != "first" or node.spec.replaceable):
@@ -186,6 +190,7 @@ class Nodes:
         done(node.name, pid, error)
 
     def _start_overdue(self, node: Node) -> None:
+        """Report that slow host commands are still delaying a node's start."""
         text = f"{node.name} is still waiting for the commands that stop and start it"
         self._emit("problem", text=text, node=node.name, command="start", pending=True)
 
@@ -203,6 +208,7 @@ class Nodes:
     def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
         """Record a newly forked main process, and watch for its exit unless a spawner reports that."""
         node.pid, node.pidfd, node.silent = pid, pidfd, False
+        # The exit is expected if the node must already be down or is being terminated.
         node.expected = node.unwanted
         node.started_at = now()
         if isinstance(node.place, NodeLocation):
@@ -219,6 +225,7 @@ class Nodes:
             node.pidfd = syscalls.pidfd_open(pid)
         except OSError:
             return
+        # The exit is expected if the node must be down or is being stopped (``unwanted``, ``is_stopping``).
         node.pid, node.expected, node.silent = pid, node.unwanted or is_stopping(node), False
         self._loop.when_readable(node.pidfd, partial(self.exited, name, pid, None))
         if not node.unwanted:
@@ -254,6 +261,7 @@ class Nodes:
         node = self.all.get(name)
         if node is None or node.pid != pid:
             return
+        # Handle the pending result of exec first. It sets ``silent`` if the program never ran.
         if node.reach:
             node.reach()
         if node.pidfd is not None:
@@ -267,6 +275,7 @@ class Nodes:
             log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
             self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **log_size_field)
         if node.begun and not node.unwanted and node.spec.restarts == "always":
+            # Restart with a growing delay, which is reset once a process has run for ``_SETTLED_S``.
             lived_s = now() - node.started_at
             node.back_off = 0 if lived_s > _SETTLED_S else node.back_off
             delay_s = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
@@ -274,6 +283,7 @@ class Nodes:
             node.timer = self._loop.after(delay_s, partial(self._auto_restart, node))
 
     def _auto_restart(self, node: Node) -> None:
+        """Restart a node under its restart policy, unless it was stopped for good or is already started."""
         node.timer = None
         if node.begun and node.pid is None and not node.starting:
             self.start(node.name, "supervisor")
@@ -310,6 +320,7 @@ class Nodes:
             self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
             if old.status == DOWN and node.task is None:
                 self.storage.perform(node)
+            # A wipe was added while the node is already down.
             if new.status == old.status == DOWN and new.wipe and not old.wipe and node.task is None:
                 self._begin_task(node, self._down_task(node, since))  # a pending task would do the wipe
                 continue
@@ -351,6 +362,7 @@ class Nodes:
 
     def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
         """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
+        # Only a ``down`` status with a signal other than SIGKILL lets a graceful termination continue.
         if node.want.status != DOWN or signal_number(node.want.signal) == signal.SIGKILL:
             task.number = signal.SIGKILL
 
@@ -374,11 +386,13 @@ class Nodes:
 
     def _bring_up(self, node: Node, reason: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
+        # An attached node (``place.found``) without a start command can only be restarted externally.
         needs_supervisor = node.place.found and not node.startable
         if not node.begun or not (node.startable or node.spec.supervised or needs_supervisor):
             return
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
+        # A supervisor is declared, is the only option, or has been seen to restart the node before.
         supervised = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
         on_appeared = partial(
             self._on_start_result,
@@ -389,6 +403,7 @@ class Nodes:
         if node.place.found and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
             on_appeared(node.pid, None)  # the supervisor has already restarted it
         elif node.spec.supervised:
+            # ``awaited`` is called when the node's new process appears.
             node.awaited = on_appeared
             self._emit("awaited", node=node.name, why=reason)
         elif needs_supervisor:
@@ -435,6 +450,7 @@ class Nodes:
         )
 
     def _on_paused(self, node: Node, task: Task) -> None:
+        """Report a completed pause, or that it was refused for lack of an undo record."""
         if isinstance(task, PauseTask) and task.refused:
             text = f"{node.name} was not paused: the undo record cannot be written ({task.refused})"
             self._emit("problem", text=text, node=node.name)
@@ -554,6 +570,7 @@ class Nodes:
                 self._report_containers(node.name, node.place, task)
             if not is_done:
                 continue
+            # ``latest`` is set if the task spares newer processes, which may include a new main process.
             awaits_own_exit = isinstance(task, TerminateTask) and task.latest is None
             if awaits_own_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
@@ -563,6 +580,7 @@ class Nodes:
                 self._paused_processes.resume(node.name)
             self.audit.explain(*task.pids)
             task.done(task)
+            # A ``down`` condition that began during this task still has to be applied.
             if node.task is None and node.want.status == DOWN and not node.down_reported:
                 self._begin_task(node, self._down_task(node, task.since))
         if self._check_timer is None and any(candidate.task for candidate in self.all.values()):
@@ -610,4 +628,5 @@ def _is_running(node: Node) -> bool:
 
     A container's last processes may be gone before the exit of its main process is reported.
     """
+    # With a restart command (``back``), a process that is being stopped no longer counts.
     return node.pid is not None and not (node.spec.back and (node.expected or is_stopping(node)))

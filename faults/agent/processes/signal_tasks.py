@@ -80,6 +80,7 @@ class TerminateTask(Task):
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
         """Signal the processes, escalating to SIGKILL when due, and return whether any is still alive."""
+        # Processes that started after ``latest`` were restarted externally, and are spared.
         members = [process for process in members if self.latest is None or process.started <= self.latest]
         for member in members:
             if self.number == signal.SIGKILL or now >= self.force_at:

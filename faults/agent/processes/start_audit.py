@@ -83,6 +83,7 @@ class StartAudit:
         is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
         if not node.place.found or is_audited_by_runner or node.name in self._restarts:
             return
+        # Without a supervisor's restart counter, failed starts are found through kernel process events.
         if node.restart_offset is None and self._events is None:
             self._subscribe()
         overflows = self._events.overflows if self._events else 0
@@ -100,10 +101,12 @@ class StartAudit:
         node = restart.node
         restart.was_down |= node.want.status == DOWN
         is_attached = node.begun and self._nodes.get(node.name) is node
+        # The node is back if it has a new main process (``lineage[0]`` is the old one) and may keep it.
         is_back = node.pid not in (None, *restart.lineage[:1]) and not (node.unwanted or is_stopping(node))
         if is_attached and not is_back:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
+        # Use the supervisor's restart counter if there is one, otherwise the kernel's process events.
         if is_attached and node.restart_offset is not None:
             read_state(self._loop, node, partial(self._compare_counter, restart, node.pid))
         elif is_attached:
@@ -156,7 +159,10 @@ class StartAudit:
                 self._record(restart, event)
 
     def _record(self, restart: _Restart, event: ProcessEvent) -> None:
-        """Track the children of the node's ancestors, and forget those whose exit is no failed start."""
+        """Track the children of the node's ancestors, and forget those whose exit is no failed start.
+
+        ``event.value`` is the parent's pid for a fork, and the exit code for an exit.
+        """
         child = restart.children.get(event.pid)
         if event.kind == FORK:
             if event.value in restart.lineage[1:] and event.value != os.getpid():
@@ -165,6 +171,7 @@ class StartAudit:
             child.commands += filter(None, [command_line(event.pid)])
         elif child:
             child.code = event.value
+            # A failed start exited with an error or ran the node's command, and was not killed by a fault.
             by_fault = event.value in _SIGNALLED and any(node.unwanted for node in self._nodes.values())
             if by_fault or not (event.value or restart.command in child.commands):
                 del restart.children[event.pid]
@@ -172,8 +179,10 @@ class StartAudit:
     def _check_children(self, restart: _Restart) -> None:
         """Report a failed child of the supervisor: the nearest ancestor of the old and new main process."""
         node, lineage = restart.node, _lineage(restart.node.pid)
+        # The node counts as supervised unless the agent restarted it, directly or by a host command.
         is_supervised = not (node.spec.back or os.getpid() in lineage or node.started_at > node.released_at)
         supervisor = next((pid for pid in lineage[1:] if pid in restart.lineage), None)
+        # The launcher is the supervisor's child from which the new main process descends.
         launcher = restart.children.get(lineage[lineage.index(supervisor) - 1]) if supervisor else None
         commands = {restart.command, *(launcher.commands if launcher else ())}
         suspect_codes: list[int | None] = []
@@ -186,6 +195,7 @@ class StartAudit:
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):
                 suspect_codes.append(child.code)
+        # If events were lost or the successful start went unseen, a failed start may have been missed too.
         is_complete = self._events is not None and self._events.overflows == restart.overflows
         if is_supervised and lineage and restart.lineage and not (launcher and is_complete):
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)

@@ -113,6 +113,7 @@ class Starter:
             ready(node, None, CommandFailure(f"{spec.name} cannot be started: {problem.strerror}"))
             return
         self._on_started(node, child.pid, child.pidfd)
+        # ``node.reach`` is the callback for the result of exec.
         if paused:  # it reaches exec only after it is resumed
             node.reach = partial(self._on_exec_result, node, child, self._report_late_failure)
             self._release_when_ready(node, child.pid, child.gate, partial(ready, node, child.pid, None))
@@ -122,7 +123,11 @@ class Starter:
         self._loop.when_readable(child.status, node.reach)
 
     def _on_exec_result(self, node: Node, child: Child, ready: Ready) -> None:
-        """Complete a start once the child has called exec, or has failed before it."""
+        """Complete a start once the child has called exec, or has failed before it.
+
+        ``ready`` receives (node, pid, error). ``silent`` suppresses the exit event of a child that never ran,
+        and ``bare`` means that the set-up files of a wiped node are not restored yet.
+        """
         self._loop.forget(child.status)
         error = result_of(child.status)
         os.close(child.status)
@@ -186,7 +191,11 @@ class Starter:
     def _release_when_ready(
         self, node: Node, pid: int, gate: int | None, callback: Callable[[], None]
     ) -> None:
-        """Open a held process's gate once it is in its namespace and, if necessary, traced."""
+        """Open a held process's gate once it is in its namespace and, if necessary, traced.
+
+        The gate is the pipe on which the process waits before it runs, or None if it does not wait.
+        ``callback`` is called afterwards. A node that must be down (``unwanted``) skips the waiting.
+        """
         if gate is None:
             callback()
         elif not node.unwanted and not self._is_inside(node, pid):

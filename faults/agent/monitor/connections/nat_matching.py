@@ -42,11 +42,14 @@ def relayed_pairs(
     servers: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
     clients = []
     for endpoint in strays:
+        # Smaller byte counts often coincide by chance.
         if endpoint.acked + endpoint.received >= LEAST:
             if endpoint.port in ports.get(endpoint.node, ()):
                 servers.setdefault((endpoint.acked, endpoint.received), []).append(endpoint)
             else:
                 clients.append(endpoint)
+    # A client matches a server with mirrored byte counts, give or take the SYN. Without servers, nothing can
+    # match.
     for endpoint in clients if servers else ():
         matches = [
             server

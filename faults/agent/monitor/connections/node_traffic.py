@@ -42,6 +42,9 @@ class NodeTraffic:
         """Find the senders that have traffic on the links ``of``. Raises Refused.
 
         Without ``each``, one sender is enough.
+
+        ``of`` has ``blocks`` of node names and ``cut``, the pairs of block indexes. ``key`` identifies the
+        packet counters that successive calls share.
         """
         pairs = crossing(of["blocks"], [cut[:2] for cut in of["cut"]])
         ports = ports_between(of["blocks"], of["cut"])
@@ -54,7 +57,9 @@ class NodeTraffic:
         senders = {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
         errors = []
         slice_end = monotonic() + SLICE_S
+        # Count packets at the remaining local senders (``far`` holds the nodes on other hosts).
         for name in sorted({sender for sender, _ in pairs} - senders - self._nodes.far.keys()):
+            # Stop if one sender is enough, or if the counters were released while this task yielded.
             if (senders and not each) or self._counters.get(key) is not counters:
                 break
             try:
@@ -92,7 +97,11 @@ class NodeTraffic:
         pairs: set[Pair],
         ports: Mapping[Pair, set[Port]],
     ) -> Iterator[Pair]:
-        """Yield the pairs on which the node has sent a packet. The first call starts counting."""
+        """Yield the pairs on which the node has sent a packet. The first call starts counting.
+
+        Seatrial's own probes do not count. For a pair in ``ports``, only packets from or to those ports
+        count.
+        """
         if node.lacks_namespace:
             return
         if node.name not in counters:

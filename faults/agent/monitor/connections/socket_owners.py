@@ -37,6 +37,7 @@ class Owners:
         nodes = list(nodes)
         pids = [watched.pids for watched in nodes]
         now = monotonic()
+        # Sockets without a known owner are looked up again periodically, or when the processes change.
         if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
             self._unowned.clear()
         if inodes - self._node_by_inode.keys() - self._unowned:
@@ -123,6 +124,9 @@ def endpoints_of(
 
     ``foreign`` combines the results of ``ambiguous_endpoints`` for all namespaces. Connections to unknown
     peers go to ``strays``.
+
+    ``owner`` maps socket inodes to node indices, and ``index`` raw addresses to address IDs. Each endpoint
+    maps to ``row.seen``: (milliseconds since the last ACK, bytes acknowledged).
     """
     rows = list(rows)
     local_owners = {
@@ -157,6 +161,6 @@ def endpoints_of(
 
 
 def _address_id(address: bytes, node: int, address_ids: Mapping[bytes, int]) -> int:
-    """Return the ID of an address as used by this node."""
+    """Return an address's ID if it belongs to this node, otherwise the node's ID for unlisted ones."""
     address_id = address_ids.get(address)
     return address_id if address_id is not None and node_of(address_id) == node else unlisted_address_id(node)

@@ -62,7 +62,7 @@ class Table:
     strays: Sequence[UnmatchedEndpoint] = ()
 
     def graph(self, since: float | None = None) -> dict[str, Any]:
-        """Return the protocol's ``sockets``. With ``since``, keep only edges with a later ACK.
+        """Return the peer graph as a ``sockets`` reply. With ``since``, keep only edges with a later ACK.
 
         An edge's idle time is the minimum over its connections. A connection's idle time is the maximum of
         its two endpoints, because in a one-way partition one endpoint still receives retransmissions. Bytes
@@ -76,6 +76,7 @@ class Table:
             peer_stats = self.ends.get((remote_id, peer_port, local_id, port))
             if peer_stats is not None and local_id > remote_id:
                 continue  # counted at the other endpoint
+            # The high bits of an address ID are the node's index.
             node_a, node_b = local_id >> SHIFT, remote_id >> SHIFT
             if peer_stats is None and (nat_endpoint := nat_endpoints.get((node_b, peer_port))):
                 peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
@@ -116,6 +117,9 @@ class Table:
         """Return whether each endpoint is alive, as a cheap check for a change of the graph's edges.
 
         Return None if the graph also depends on unknown or remote peers.
+
+        An endpoint is alive if it received an ACK within ``FRESH_MS``. ``strays`` are the endpoints with an
+        unknown peer, and ``far`` the nodes on other hosts.
         """
         if self.strays or self.far:
             return None
@@ -138,7 +142,7 @@ class Table:
         return {(endpoint.node, endpoint.port): endpoint for endpoint in self.strays}
 
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
-        """Return rows like ``streams``, for connections through a proxy between the two nodes."""
+        """Return ``[client, server, ports, bytes]`` for the proxied connections of the ``crossing`` pairs."""
         listening = {node_index: self.listening.get(node.name, ()) for node_index, node in self.nodes.items()}
         relayed = []
         for client, server in relayed_pairs(self.strays, listening):
@@ -151,7 +155,7 @@ class Table:
         return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
-        """Yield each endpoint's node, peer, port key and value in ``ends``."""
+        """Yield (node, peer, port key, (ms since the last ACK, bytes acknowledged)) for each endpoint."""
         nat_endpoints = self._nat_endpoints()
         for (local_id, port, remote_id, peer_port), stats in self.ends.items():
             peer_index = node_of(remote_id)
@@ -162,6 +166,7 @@ class Table:
                     f"{_format_port(local_id, port)}>{_format_port(remote_id, peer_port)}",
                 )
                 yield name, peer, key, stats
+                # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
                 nat_endpoint = nat_endpoints.get((peer_index, peer_port))
                 if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
                     yield (
@@ -208,6 +213,7 @@ def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tup
 def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict[tuple[str, str], set[Port]]:
     """Return the blocked ports of each pair that has a port-specific cut. Raises ValueError."""
     ports_by_pair: dict[tuple[str, str], set[Port]] = {}
+    # A cut is (from block, to block), with a list of ports as a third item if it is port-specific.
     for from_block, to_block, *ports in cut:
         for sender, receiver in crossing(blocks, [(from_block, to_block)]) if ports else ():
             ports_by_pair.setdefault((sender, receiver), set()).update(read_port_references(ports[0]))
@@ -217,7 +223,10 @@ def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict
 def at_ports(
     streams: list[list[Any]], cut: Mapping[tuple[str, str], set[Port]], declared: Mapping[str, Ports]
 ) -> list[list[Any]]:
-    """Filter the rows of ``Table.streams`` to connections with a blocked port at either end."""
+    """Filter the rows of ``Table.streams`` to connections with a blocked port at either end.
+
+    ``cut`` has the blocked ports by node pair, and ``declared`` each node's declared ports.
+    """
     matching = []
     for stream in streams:
         a, b, key, _ = stream
@@ -313,6 +322,7 @@ class Sockets:
                 yield None
                 slice_end = monotonic() + SLICE_S
         node_by_inode: dict[int, str] = {}
+        # Find the node that owns each socket, unless no Unix socket is connected.
         for name, pid in processes_of(chosen) if peer_inodes else ():
             node_by_inode |= dict.fromkeys(open_socket_inodes((pid,)), name)
             if monotonic() >= slice_end:
@@ -339,6 +349,7 @@ class Sockets:
         ids_by_address = address_ids(nodes_by_index.values())
         declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
         closed: set[tuple[str, str | None, int]] = set()
+        # This applies only if there are declared ports, and nodes on other hosts (``far``).
         for node in self._nodes.select(names) if self._nodes.far and declared else ():
             for row in (
                 ()
@@ -396,7 +407,11 @@ class Sockets:
         unmatched: list[UnmatchedEndpoint],
         since: float,
     ) -> set[int]:
-        """Read a node's connections, and return its listening ports as of ``since`` or later."""
+        """Read a node's connections, and return its listening ports as of ``since`` or later.
+
+        The connections are added to ``ends``, or to ``unmatched`` if their peer is unknown. The listening
+        ports come from a cache if it is recent enough.
+        """
         read_at, ports = self._listening.get(node.name, (since - 1, set[int]()))
         is_cached = read_at >= since
         if not is_cached:
@@ -431,6 +446,7 @@ class Sockets:
 
     def _exclude_probe_connections(self, ends: dict[End, tuple[int, int]]) -> None:
         """Remove the monitor process's own connections from ``ends``."""
+        # ``own`` holds the (node name, local port) of each of those connections.
         if self._nodes.own:
             node_index_by_name = {node.name: node.index for node in self._nodes}
             own_ports = {

@@ -38,6 +38,7 @@ _RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 def _dump_request(*states: int) -> bytes:
     """Encode a request for the TCP sockets in these states, each with its tcp_info."""
     state_mask = sum(1 << state for state in states)
+    # A netlink header for a 76-byte message, then ``struct inet_diag_req``.
     return struct.pack("=IHHII", 76, _GETSOCK, _REQUEST_DUMP, 1, 0) + struct.pack(
         "=BBBB48xII", socket.AF_INET, 0, 0, 1 << (_INFO - 1), state_mask, 0
     )
@@ -75,6 +76,7 @@ def node_of(address: int) -> int:
 
 def address_position(address: int) -> int:
     """Return an address's position within its node: 0 for the primary or an unlisted address."""
+    # The low bits hold the position. The modulo turns the marker of an unlisted address into 0.
     return (address & _UNLISTED) % _UNLISTED
 
 
@@ -218,6 +220,7 @@ def _parse_endpoints(
             if ambiguous:
                 peer_id = ambiguous.get((unmap_address(target), peer_port), peer_id)
             if (
+                # The connection goes from this node to another. An ID's high bits are the node's index.
                 peer_id is not None
                 and peer_id >> SHIFT != node_index
                 and (local_id := address_id_of(source)) is not None
@@ -236,6 +239,7 @@ def _parse_endpoints(
                     unmatched.append(
                         UnmatchedEndpoint(node_index, port, peer_port, last_ms, acked, received, target)
                     )
+        # Messages are aligned to 4 bytes.
         offset += size + 3 & ~3
     return False
 
@@ -260,6 +264,7 @@ def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listenin
             socket_rows.append(
                 Row(source, port, target, peer_port, inode, (ack_stats[0], ack_stats[1]), received)
             )
+        # Messages are aligned to 4 bytes.
         offset += size + 3 & ~3
     return False
 

@@ -60,6 +60,7 @@ class UdpFlows:
         self._ports = read_port_references(fields["ports"]) if fields.get("ports") else None
         self._helpers = frozenset(fields.get("helpers", ()))
         self._automatic = bool(fields.get("automatic"))
+        # In automatic mode, counting starts only once ``detect`` finds that it is needed.
         self._counting = settings is not None and (self._counting or not self._automatic)
         self.unidentified.enabled = settings is not None
         self.forget_addresses()
@@ -94,6 +95,7 @@ class UdpFlows:
             for watched in (*self._nodes, *self._nodes.far.values())
             if watched.name in self._helpers
         }
+        # Do not count if a TCP connection exists between two nodes of which neither is a helper.
         if any(
             helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
             for local_id, _, remote_id, _ in table.ends
@@ -112,6 +114,7 @@ class UdpFlows:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
         yield from self.unidentified.poll()
         names_by_namespace: dict[tuple[int, int], list[str]] = {}
+        # While counting is on, group the nodes by network namespace (``identity``).
         for node in self._nodes if self._counting else ():
             names_by_namespace.setdefault(node.identity, []).append(node.name)
         slice_end = monotonic() + SLICE_S
@@ -200,9 +203,11 @@ class UdpFlows:
             and not any(actual in declared.values() for declared, actual in end_ports)
         ):
             return None  # another program on the host
+        # The flow counts as peer traffic unless a port filter is set and matches neither end.
         peering = self._ports is None or any(
             actual in numbers(declared, self._ports) for declared, actual in end_ports
         )
+        # Several nodes match one end of the flow.
         if len(ends) > 2:
             if peering:
                 self._ambiguous[target] = (

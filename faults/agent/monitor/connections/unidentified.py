@@ -9,12 +9,17 @@ from faults.agent.monitor.connections.socket_table import Table
 
 
 def unidentified_connections(table: Table, blocked: Container[int] | None) -> list[list[Any]]:
-    """Return a row for each such connection, as in ``unidentified`` of a ``streams`` reply.
+    """List the TCP connections whose remote address matches no node, for a ``streams`` reply.
 
     ``blocked`` restricts the server ports. On a single host, ``nat_matching`` sees both ends instead.
+
+    A row is ``[node, "in" or "out", server port, client port, remote address in hex, bytes acknowledged,
+    bytes received]``.
     """
+    # ``strays`` are the endpoints whose remote address matches no node.
     ends = {(end.node, end.port, end.peer_port) for end in table.strays}
     rows = []
+    # Without nodes on other hosts (``far``), there is nothing to report.
     for end in table.strays if table.far else ():
         if end.port != end.peer_port and (end.node, end.peer_port, end.port) in ends:
             continue  # the node is connected to itself

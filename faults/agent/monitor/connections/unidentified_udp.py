@@ -51,7 +51,7 @@ class UnidentifiedFlows:
         self._release(frozenset(self._states))
 
     def poll(self) -> Task[None]:
-        """Start counting where necessary, and record the known senders before a partition blocks them."""
+        """Start counting UDP flows where necessary, and record known senders before a partition starts."""
         for node, state in self._watched():
             if monotonic() >= state.next_poll:
                 with contextlib.suppress(OSError, Refused):  # ``report`` returns lasting errors
@@ -61,7 +61,11 @@ class UnidentifiedFlows:
     def report(
         self, crossing: set[tuple[str, str]], blocked: Container[int] | None
     ) -> Task[dict[str, list[list[Any]]]]:
-        """Return the ``udp_`` fields of a ``streams`` reply. ``blocked`` restricts the ports."""
+        """Return the ``udp_`` fields of a ``streams`` reply. ``blocked`` restricts the ports.
+
+        They list the flows with addresses of no known node or sent across the cut, the known senders across
+        the cut, and read errors. ``crossing`` holds the node pairs that the partition separates.
+        """
         flows: list[list[Any]] = []
         identified: list[list[Any]] = []
         errors: list[list[Any]] = []
@@ -82,6 +86,7 @@ class UnidentifiedFlows:
 
     def _watched(self) -> Iterator[tuple[WatchedNode, _NodeState]]:
         """Yield each local node that has a namespace, with its state, if counting applies to it."""
+        # Counting applies only if there are nodes on other hosts (``far``).
         for node in list(self._nodes) if self._nodes.far else ():
             # Nodes and settings may change while the caller yields to the event loop.
             if self.enabled and node in iter(self._nodes) and not node.lacks_namespace:
@@ -111,7 +116,12 @@ class UnidentifiedFlows:
         return is_system or self._nodes.is_probe_port(node, port)
 
     def _read(self, node: WatchedNode, state: _NodeState, peers_across_cut: set[str]) -> list[list[Any]]:
-        """Update the node's senders and return its ``udp_unidentified`` rows. Raises OSError, Refused."""
+        """Update the node's senders and return its ``udp_unidentified`` rows. Raises OSError, Refused.
+
+        A row is ``[node, direction, destination port, source port, remote address in hex, packets]``. The
+        direction is ``in`` or ``out`` for an address of no known node, and ``across`` for packets sent to one
+        of ``peers_across_cut``.
+        """
         ports = self._open_ports(node, state)
         if ports and not state.counters:
             with self._nodes.inside(node):
@@ -141,6 +151,7 @@ class UnidentifiedFlows:
         self, node: WatchedNode, state: _NodeState, direction: str
     ) -> Iterator[tuple[bytes, bytes, int, int, int]]:
         """Yield the decoded key and packet count of each flow that could be with another host's node."""
+        # Read both IP versions, unless counting has not started.
         for version in (4, 6) if state.counters else ():
             for key, packets in state.counters[direction].read(version):
                 source, target, source_port, port = decode(key)

@@ -41,7 +41,7 @@ def connected(sock: socket.socket, buffer: bytearray) -> dict[int, int]:
 
 
 def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
-    """Parse one part of the dump and return whether more follows."""
+    """Add one part of a Unix socket dump to ``peers`` (inode → peer inode); True if more follows."""
     offset = 0
     while offset < length:
         size, kind = _HEAD.unpack_from(buffer, offset)

@@ -96,7 +96,11 @@ def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
 
 
 def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str, Sequence[str] | None]]:
-    """Yield each pattern that matches, with its lines; with None if the block could not be searched."""
+    """Yield each pattern that matches, with its lines; with None if the block could not be searched.
+
+    The lines are also None if a regular expression does not match a part of an overlong line (``block.cut``),
+    since the whole line might match.
+    """
     text = container_logs.strip_escapes(block.text).decode("utf-8", "replace")
     for name, pattern in patterns.items():
         if name in block.matched:
@@ -104,6 +108,7 @@ def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str,
         try:
             with _cpu_limit() if pattern.literal is None else nullcontext():
                 lines = pattern.lines(text)
+                # A ``raw`` pattern contains colour codes or a carriage return, so try the unstripped text.
                 if pattern.raw and not lines:
                     lines = pattern.lines(block.text.decode("utf-8", "replace"))
         except TimeoutError:

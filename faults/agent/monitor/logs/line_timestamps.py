@@ -44,7 +44,10 @@ def timestamp_of(line: str, before: int) -> Timestamp | None:
 
 
 def nearest(seconds: float) -> float:
-    """Reduce a difference between clock readings to the one nearest to zero, whatever their time zones."""
+    """Reduce a difference between clock readings to the one nearest to zero, whatever their time zones.
+
+    Time zones differ by multiples of ``ZONE_STEP_S``, so the result is taken modulo that step.
+    """
     return (seconds + ZONE_STEP_S / 2) % ZONE_STEP_S - ZONE_STEP_S / 2
 
 

@@ -24,7 +24,11 @@ class LogExcerpt:
         self._first_size = self._latest_size = 0
 
     def add(self, lines: bytes, written: Interval) -> None:
-        """Add lines that were written in one interval."""
+        """Add lines that were written in one interval.
+
+        The log's first lines are kept until ``_first_limit`` bytes are used. Later lines go to a sliding
+        window of twice that size.
+        """
         if len(lines) > self._first_limit:
             lines = lines[-self._first_limit - 1 :].partition(b"\n")[2]
         size = len(lines) + _ENTRY_BYTES

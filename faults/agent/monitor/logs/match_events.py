@@ -57,6 +57,7 @@ class Matches:
             self._add_facts(node, name, pattern, lines, written)
             return
         key = node, name
+        # The first ``BURST`` lines are reported one by one. The rest are only counted, in timed batches.
         unbatched = lines[: BURST - self._unbatched_counts[key]]
         self._unbatched_counts[key] += len(unbatched)
         for line in unbatched:

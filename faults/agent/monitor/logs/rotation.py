@@ -73,6 +73,7 @@ class _File:
     def mark(self, written: Interval) -> None:
         """Record that the bytes added since the last poll were written in this interval."""
         if self.status.st_size > self.size:
+            # ``marks`` holds (end offset, write interval) for each unread part. If full, extend the last.
             if len(self.marks) >= _MAX_MARKS:
                 written = Interval(self.marks.pop()[1].start, written.end)
             self.size, self.grew = self.status.st_size, written.end
@@ -93,7 +94,7 @@ class _File:
         )
 
     def read(self) -> tuple[bytes, Interval] | None:
-        """Read the next chunk; return None if the file was truncated since the last poll."""
+        """Return the next chunk and its write interval; None if truncated since the last poll."""
         part_end, written = self.marks[0]
         # Reread the bytes before the offset: if they have changed, the file was truncated and has regrown.
         overlap = len(self.tail)
@@ -128,6 +129,8 @@ class NodeLog:
         """Follow the log at another path.
 
         Its existing content is skipped (``end``), has no write time (``undated``), or counts as written now.
+
+        The argument ``existing`` selects between these three cases.
         """
         self.path, self.found = path, False
         self._current_files, self._accounted = {}, {}
@@ -185,6 +188,7 @@ class NodeLog:
             self._report_loss(unread_interval, "truncated")
         else:
             copy_size = copy.status.st_size
+            # The copy accounts for the lost bytes only if it is recent and holds all that were polled.
             is_recent = (
                 time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
                 <= written.end - written.start + _COPY_AGE_S
@@ -210,6 +214,7 @@ class NodeLog:
 
     def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
         """Open the rotated copy that holds what was read from ``file``, or return None."""
+        # A file that was rotated by renaming has no copy.
         for name, _ in () if file.is_renamed() else self._new_siblings(file.path):
             try:
                 copy = _File(name)
@@ -261,6 +266,7 @@ class NodeLog:
     def _close_idle_rotated(self) -> None:
         """Close fully read rotated files that are deleted and idle, or beyond the ``_KEPT_FILES`` newest."""
         current = set(self._current_files.values())
+        # ``marks`` are a file's unread parts, and ``grew`` is the time at which it last grew.
         rotated = [
             candidate
             for candidate in self._files
@@ -319,6 +325,7 @@ class NodeLog:
 
     def flush(self, before: float) -> Iterator[Block]:
         """Yield unfinished last lines: those begun before a time, and those of closed files."""
+        # Only fully read files are flushed. One without a path is a rotated copy, which is now finished.
         for file in [candidate for candidate in self._files if not candidate.marks]:
             if file.path:
                 yield from file.splitter.flush(before)
@@ -329,6 +336,7 @@ class NodeLog:
 
     def read_until(self) -> float:
         """Return the time before which everything written has been searched."""
+        # ``marks[0]`` is a file's oldest unread part, as (end offset, write interval).
         unread = (file.marks[0][1].start for file in self._files if file.marks)
         partial = (file.splitter.unsearched_since() for file in self._files)
         return min(

@@ -133,6 +133,7 @@ class Tail:
             ]
 
     def _yield_if_due(self) -> Task[None]:
+        """Yield to the event loop if the current time slice is used up."""
         if self._clock() >= self._slice_ends:
             yield None
             self._slice_ends = self._clock() + _SLICE_S
@@ -149,7 +150,7 @@ class Tail:
                     self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
 
     def _write_time(self, block: Block) -> Interval:
-        """Prefer the container runtime's timestamp, if it is plausible."""
+        """Return when a block was written: the container runtime's timestamp if plausible, else by polls."""
         wall_time = container_logs.parse_timestamp(block.stamp)
         if wall_time is not None:
             monotonic_time = wall_time - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()

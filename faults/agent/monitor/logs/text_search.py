@@ -33,12 +33,14 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
     # Offsets count through all the files, as if they were concatenated.
     slice_end, file_start = monotonic() + SLICE_S, 0
     for file_path, size in zip(paths, sizes):
+        # Files that end before ``start`` have already been searched, and are skipped.
         start = max(start, file_start) if file_start + size > start else start
         for lines, is_terminated in (
             _blocks(file_path, start - file_start) if file_start + size > start else ()
         ):
             if _contains(lines, text):
                 return {"found": True, "read": start, "last": _last_line(paths)}
+            # An unterminated last line is searched again next time.
             start += len(lines) if is_terminated else 0
             if monotonic() >= slice_end:
                 yield None

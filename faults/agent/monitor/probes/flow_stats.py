@@ -39,6 +39,7 @@ class Flow:
 
         ``head`` is its verified header, ``number`` its sequence number, and ``sent`` its send time.
         """
+        # ``came`` counts the copies of each packet. Only the first copy enters the other statistics.
         self.came[number] = self.came.get(number, 0) + 1
         if self.came[number] == 1:
             self.order.append(number)
@@ -53,6 +54,7 @@ class Flow:
             if not any(stall_start <= at <= stall_end for stall_start, stall_end in stalls)
         )
         mostly_stalled = len(reliable_delays) < len(self.delays) / 2
+        # ``came`` counts the copies received by sequence number, and ``doubt`` is a warning.
         return {
             "sent": self.sent,
             "received": len(self.came),

@@ -70,7 +70,7 @@ class Pair:
         return crafted.protocol if crafted else 0
 
     def event_fields(self) -> dict[str, object]:
-        """Return the event fields that identify this pair."""
+        """Return the event fields that identify this pair and, for a port probe (``way``), its port."""
         if self.way is None:
             return {"event": "beat", "pair": [self.a, self.b]}
         port_fields = {"port": self.way.port, "way": self.way.name}
@@ -82,7 +82,7 @@ class Pair:
         self.waiting.clear()
 
     def sent(self, at: float, own: float) -> Heartbeat:
-        """Record a heartbeat sent from this host."""
+        """Record a heartbeat sent from this host at ``at``; ``own`` is that time excluding stalls."""
         beat = Heartbeat(at, own, self.cut)
         self.waiting.append(beat)
         self.sequence = (self.sequence + 1) & 0xFFFFFFFF
@@ -104,6 +104,7 @@ class Pair:
 
     def arrive(self, number: int) -> None:
         """Record the arrival of a heartbeat sent from this host."""
+        # ``waiting`` holds the pending heartbeats, starting at sequence number ``first``.
         offset = number - self.first
         if 0 <= offset < len(self.waiting):
             self.waiting[offset].arrived = True
@@ -116,6 +117,8 @@ class Pair:
         if sent == self.latest:
             return  # a copy that took another path
         self.latest = sent
+        # ``waiting`` holds the pending heartbeats, starting at sequence number ``first``. ``next_sent`` is
+        # the expected send time of the next one, and ``slack`` the extra delay allowed.
         offset = number - self.first
         if self.next_sent is not None and offset < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
             return  # too late: it was already counted as lost
@@ -126,6 +129,7 @@ class Pair:
         while len(self.waiting) <= offset:
             self.waiting.append(Heartbeat(sent - (offset - len(self.waiting)) * period, own))
         self.waiting[offset].arrived, self.waiting[offset].sent = True, sent
+        # Drop the heartbeats expected after this one, and extrapolate again from its arrival.
         if is_newest:
             while len(self.waiting) > offset + 1:
                 self.waiting.pop()
@@ -139,6 +143,9 @@ class Pair:
 
         ``own`` is the current time, excluding stalls. A pair becomes unreachable after ``row`` consecutive
         losses, or after one loss that a fault explains.
+
+        ``through`` is the last reported reachability. A heartbeat's ``doubt`` means that local overload may
+        have lost it, and ``cut`` that a fault was dropping the pair's heartbeats.
         """
         overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
         while self.waiting:

@@ -106,6 +106,8 @@ class Heartbeats:
         Both hosts of a pair must use the same ``mark``. Each entry (from, to, port) of ``ports`` probes
         packets to the receiver's port and from the sender's port. Raises Refused, or OSError if raw sockets
         are unavailable; nothing changes in either case.
+
+        ``mark`` seeds the pairs' IDs, and ``patience`` has their tolerances for delay and loss.
         """
         node_pairs = list(dict.fromkeys(pairs))
         port_pairs = list(dict.fromkeys(ports))
@@ -146,6 +148,7 @@ class Heartbeats:
         """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
         self._cut = set(map(tuple, cut))
         for pair in self._pairs:
+            # ``way`` is the pair's port probe, or None for ordinary heartbeats.
             port = pair.way.port if pair.way else None
             pair.cut = (pair.a, pair.b) in self._cut or (pair.a, pair.b, port) in self._cut
 
@@ -186,6 +189,7 @@ class Heartbeats:
         probe, route = pair.way, pair.route
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
+        # ``probe.to`` is True if the probed port is the destination port, and False if it is the source.
         port = number_of(self._nodes.ports_of(pair.b if probe.to else pair.a), probe.port) or 0
         src_port, dst_port = (sender.port(PORT), port) if probe.to else (port, receiver.port(PORT))
         if route and route.protocol == probe.protocol:
@@ -198,9 +202,10 @@ class Heartbeats:
         return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
-        """Open an endpoint. Return None if the node has no address; its heartbeats count as lost."""
+        """Open the socket of a (node, protocol); None without an address, so its heartbeats count as lost."""
         node, protocol = self._nodes.get(key[0]), key[1]
         try:
+            # Protocol 0 means ordinary UDP heartbeats. The others are crafted packets.
             if protocol:
                 return _Endpoint(port_packets.open_raw_socket(self._nodes, node, protocol))
             return _Endpoint(self._nodes.udp(node, PORT, "heartbeats"))
@@ -212,7 +217,7 @@ class Heartbeats:
         return node.address, node.port(PORT)
 
     def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
-        """Return the endpoints needed on this host."""
+        """Return the (node, protocol) of each socket that these pairs need on this host."""
         return {
             (name, pair.protocol)
             for pair in pairs
@@ -273,6 +278,7 @@ class Heartbeats:
         now = monotonic()
         # Any gap beyond two periods is a stall and does not count as own time.
         self._own_time_s += min(now - self._last_tick_at, 2 * self._period)
+        # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
         if now - self._last_tick_at > LOST_AFTER_S:
             self._steady_since = now
         if now - self._last_tick_at > BLIND_S:
@@ -285,6 +291,7 @@ class Heartbeats:
         self._drain()
         for pair in self._receiving_pairs:
             self._judge(pair)
+        # If any receiver is on another host, confirm periodically that heartbeats are being sent.
         if len(self._receiving_pairs) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
             self._reported_at = now
             self._emit({"event": "sending", "at": now, "from": self._steady_since})
@@ -302,6 +309,7 @@ class Heartbeats:
         beat = pair.sent(sent_at, self._own_time_s)
         endpoint = self._endpoints.get((pair.a, pair.protocol))
         data = _BEAT.pack(pair.key, sequence, sent_at)
+        # An ordinary UDP heartbeat (protocol 0) has no path, and is sent once.
         for path in pair.paths if pair.protocol else (None,):
             try:
                 if endpoint and path:
@@ -309,6 +317,7 @@ class Heartbeats:
                 elif endpoint:
                     endpoint.sock.sendto(data, pair.destination)
             except OSError as error:  # counts as loss, unless local overload caused it
+                # ``OURS`` are the errors of local overload, which make the heartbeat uncertain.
                 if error.errno in OURS:
                     beat.doubt, self._steady_since = True, sent_at
         if pair.b in self._nodes.far:

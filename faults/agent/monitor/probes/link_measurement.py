@@ -248,6 +248,7 @@ class _Measurement:
         flow.sent += 1  # other send errors count as packet loss
 
     def _all_arrived(self, now: float) -> bool:
+        """Return whether every flow has received as many distinct packets as it has sent."""
         return all(len(flow.came) >= flow.sent for flow in self._flows)
 
     def _wait_for_packets(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
@@ -279,6 +280,7 @@ class _Measurement:
         payload_bytes = _train_size(rate) - self._overhead
         packet_bits = 8 * (payload_bytes + self._overhead)
         duration_s = min(max(_TRAIN_S[0], _TRAIN_PACKETS * packet_bits / rate), _TRAIN_S[1])
+        # Send faster on lossy links, so that the packets that survive still exceed the limit.
         delivery_ratio = min(
             len(measured.came) / measured.sent if measured.sent else 0.0 for measured in flows
         )
@@ -349,6 +351,7 @@ class _Measurement:
             self._flows[index].record_arrival(data, header, sequence, sent_at, now)
 
     def _statistics(self, flow: Flow) -> dict[str, Any]:
+        """Return a flow's statistics, with a warning (``doubt``) if local overload affected them."""
         figures, warning = flow.statistics(self._stalls), self._warning(flow)
         return {**figures, "doubt": warning or figures["doubt"], "counts_valid": warning is None}
 
@@ -371,4 +374,5 @@ def _train_size(rate: float) -> int:
     """Return a train's IP packet size in bytes, which is smaller at low rates."""
     if rate >= 10e6:
         return 1500
+    # Aim for ``_TRAIN_PACKETS`` packets in the longest train, but leave room for the headers.
     return int(min(1228, max(LEAST + 48, rate * _TRAIN_S[1] / 8 / _TRAIN_PACKETS)))

@@ -54,6 +54,7 @@ def read_routes(rows: Iterable[Sequence[Any]] | None) -> Routes:
 def _source_address(nodes: WatchedNodes, node: WatchedNode, destination: str) -> str:
     """Return the node's address that the routing table selects for a destination. Nothing is sent."""
     with contextlib.suppress(OSError, Refused), nodes.open(node, node.family, socket.SOCK_DGRAM) as sock:
+        # Connecting a UDP socket only selects a route. ``others`` are the node's secondary addresses.
         sock.connect((destination, 1))
         if (selected := sock.getsockname()[0]) in node.others:
             return str(selected)

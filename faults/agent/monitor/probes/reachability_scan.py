@@ -145,6 +145,7 @@ class ReachabilityScanner:
         nodes += [member for member in remote.values() if names is None or member.name in names]
         key = tuple(member.name for member in nodes)
         group = self._groups.get(key)
+        # Only remote nodes (``far``) should lack a socket. If a local one does, try to open it again.
         if group is None or group.socks.count(None) > len(group.far):
             for node in nodes:
                 if node.name not in self._socks and node.name not in remote:
@@ -157,7 +158,11 @@ class ReachabilityScanner:
     def _run_scan(
         self, names: list[str] | None, wait_s: float, mark: int | None, start_at: float
     ) -> Task[ScanResult]:
-        """Send a datagram between all pairs, wait, retry missing ones if warranted, and return the result."""
+        """Send a datagram between all pairs, wait, retry missing ones if warranted, and return the result.
+
+        ``mark`` is the scan's ID, which all hosts share. ``group.far`` has the indexes of nodes on other
+        hosts, and ``patience`` the tolerances for injected delay and loss.
+        """
         group = self._group(names)  # bind first: other hosts may start slightly earlier
         for pair, route in self.routes.items():
             for name in set(pair).intersection(group.names):
@@ -173,6 +178,7 @@ class ReachabilityScanner:
         slice_end = monotonic() + SLICE_S
         for sender in [sender for sender in range(len(group.names)) if sender not in group.far]:
             failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
+            # ``OURS`` are the send errors caused by local overload.
             local_loss = local_loss or any(code in OURS for _, code in failed)
             for receiver in group.far:
                 self._send_routed(group, arrivals, sender, receiver)
@@ -183,6 +189,7 @@ class ReachabilityScanner:
                 slice_end = monotonic() + SLICE_S
         yield from self._wait_for_arrivals(group, arrivals, wait_s)
         local_loss = local_loss or drops_before != group.drops()
+        # Retry only after local overload or with tolerances. ``unseen`` pairs have a remote receiver.
         missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.patience else []
         retries = [
             (pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))
@@ -212,6 +219,7 @@ class ReachabilityScanner:
     def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a pair whose first datagram is missing."""
         _, loss_streak = self.patience.of(group.names[pair[0]], group.names[pair[1]])
+        # Send enough to reach the pair's consecutive-loss threshold, and at least one after local overload.
         return min(max(loss_streak - 1, int(local_loss)), _MAX_RETRIES)
 
     def _resend(
@@ -289,6 +297,7 @@ class _Arrivals:
     def missing(self) -> list[tuple[int, int]]:
         """Return the (sender, receiver) pairs whose datagram has not arrived."""
         positions = self._positions
+        # The lower 32 bits of a datagram's value are the sender's ID.
         return [
             (positions[number & 0xFFFFFFFF], receiver)
             for receiver, senders in enumerate(self._missing_senders)

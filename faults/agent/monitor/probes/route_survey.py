@@ -68,7 +68,10 @@ class RouteSurvey:
                     self._route_sockets.listen(node.name, protocol)
 
     def _send_datagrams(self, sender: WatchedNode, receiver: WatchedNode) -> None:
-        """Send from an ephemeral port: mutual probes between equal ports briefly open stateful firewalls."""
+        """Send ordinary UDP probes to the receiver's heartbeat and scan ports.
+
+        They come from an ephemeral port: mutual probes between equal ports briefly open stateful firewalls.
+        """
         if sock := self._udp_sockets.get((sender.name, 0)):
             for port in probe_ports(1):
                 with contextlib.suppress(OSError):

@@ -146,6 +146,7 @@ class Run(Exchange):
             self._commands.loop.forget(fd)
             return False
         buffer += data
+        # Keep only the tail of stderr. Oversized stdout fails the query.
         if buffer is self._stderr:
             del buffer[:-ERRORS]
         elif len(buffer) > MAX_BODY:

@@ -58,6 +58,7 @@ class _GrpcConnection(Connection):
         except MalformedResponse as error:
             self.fail(str(error))
             return
+        # ``exchange.done`` is None once the call has timed out or been cancelled.
         if exchange is not None and exchange.done is None and session.outcome is None and self.is_streaming:
             session.cancel(Outcome())  # an abandoned stream may never end
         self._unsent += session.output()

@@ -91,6 +91,7 @@ class GrpcSession:
         self._query = query
         if not query.data:
             return
+        # A client's HTTP/2 streams have odd IDs.
         self._stream += 2
         block = hpack.encode(query.headers)
         for offset in range(0, len(block), _MAX_FRAME):
@@ -174,6 +175,7 @@ class GrpcSession:
         elif kind == WINDOW_UPDATE:
             self._window += struct.unpack(">I", payload)[0]
         elif kind == GOAWAY:
+            # GOAWAY names the last stream that the server may process.
             self.is_closing, self.is_refused = True, struct.unpack_from(">I", payload)[0] < self._stream
 
     def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:

@@ -70,6 +70,7 @@ class Connection:
             self.fail(REASONS.get(code, "unreachable"))
             return
         self._port = sock.getsockname()[1]
+        # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not host.startswith("127."):
             self._fetcher.nodes.own.add((self.place[0], self._port))
         self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
@@ -138,6 +139,7 @@ class Connection:
             return
         if complete:
             response = self._response
+            # ``elsewhere`` is a redirect's Location. A ``once`` query has a connection of its own.
             redirect_note = f"it redirects to {response.elsewhere}" if response.elsewhere else ""
             keep_alive = response.keep and bool(data) and not self._unsent and not exchange.question.once
             self._complete(
@@ -192,7 +194,10 @@ class Connection:
         self._fetcher.forget(self)
 
     def has_abandoned_request(self, asked: HttpQuery) -> bool:
-        """Return whether an identical, abandoned request is in flight with nothing queued behind it."""
+        """Return whether an identical, abandoned request is in flight with nothing queued behind it.
+
+        A request is abandoned once it has timed out or been cancelled, which sets its ``done`` to None.
+        """
         current = self.current
         return (
             current is not None
@@ -204,7 +209,10 @@ class Connection:
 
     @property
     def lost(self) -> bool:
-        """Whether all its requests are abandoned and the connection is stuck or not yet established."""
+        """Whether all its requests are abandoned and the connection is stuck or not yet established.
+
+        An abandoned request has no ``done`` callback. ``asked`` is the time at which it was made.
+        """
         current = self.current
         return (
             current is not None
@@ -235,6 +243,7 @@ class HttpClient:
 
     def submit(self, exchange: Exchange) -> None:
         """Submit a request on a pooled connection or a new connection."""
+        # The request has already timed out or been cancelled.
         if exchange.done is None:
             return
         try:
@@ -244,8 +253,11 @@ class HttpClient:
             return
         endpoint = exchange.question.endpoint
         connections = self._pool.setdefault(endpoint, [])
+        # Close the stuck connections that carry only abandoned requests.
         for connection in [pooled for pooled in connections if pooled.lost]:
             connection.close()
+        # Use an idle connection, or queue behind an identical abandoned request. A ``once`` query always gets
+        # a new connection, so that it is never sent twice.
         for connection in () if exchange.question.once else connections:
             if connection.current is None:
                 connection.ask(node, exchange)

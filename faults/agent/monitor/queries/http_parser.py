@@ -117,6 +117,7 @@ class Response:
         self._size += len(self._data)
         self._data = b""
         self._check_size(self._size)
+        # ``_left`` is the declared content length, or None if the body ends at EOF.
         if self._left is None or self._size < self._left:
             return False
         if self._size > self._left:
@@ -125,6 +126,7 @@ class Response:
 
     def end(self) -> bool:
         """Handle EOF and return whether it completes the response."""
+        # Only a body with neither chunks nor a content length (``_left``) ends at EOF.
         if self._in_body and not self._chunked and self._left is None:
             return self._complete(b"".join(self._body))
         return False
@@ -138,7 +140,7 @@ class Response:
             raise MalformedResponse("too large")
 
     def _consume_head(self) -> bool:
-        """Consume the header block if it is complete. Discard interim (1xx) responses."""
+        """Consume the header block if it is complete, and return whether parsing can continue."""
         end = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
         if end < 0:
             if len(self._data) >= MAX_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
@@ -147,6 +149,7 @@ class Response:
         raw, self._data = self._data[: end + 2], self._data[end + 4 :]
         head = _read_head(raw)
         self.status = head.status
+        # Discard an interim (1xx) response.
         if head.status < 200:
             return bool(self._data)
         if head.length is not None:

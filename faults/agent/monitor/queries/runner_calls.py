@@ -23,7 +23,7 @@ RELAY_LATE = "relay late"
 
 class _Call(Exchange):
     def expire(self) -> None:
-        """Keep waiting: only the runner knows whether the node is the slow party."""
+        """Ignore the timeout: only the runner, which executes the call, knows whether the node is slow."""
 
 
 class RunnerCalls:
