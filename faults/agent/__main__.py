@@ -43,7 +43,10 @@ def _print_error(text: str) -> None:
 
 
 def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
-    """Parse the command and its options. Raises ValueError."""
+    """Parse ``[COMMAND] --option value …``. The default command, ``lab``, runs a local agent.
+
+    Raises ValueError for an unknown command or option, or a missing value or required option.
+    """
     command = arguments.pop(0) if arguments and not arguments[0].startswith("-") else "lab"
     if len(arguments) % 2:
         raise ValueError
@@ -91,7 +94,10 @@ def _lab(state: str | None) -> int:
 
 
 def _heal(folder: str, within: str | None) -> int:
-    """Apply the undo records in ``folder``, print the result as JSON, and return the exit code."""
+    """Apply the undo records in ``folder``, print the result as JSON, and return the exit code.
+
+    With ``within``, a directory of runs, the records are applied only if they belong to a run in it.
+    """
     import json
 
     from faults.agent.host.heal import heal

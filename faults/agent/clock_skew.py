@@ -90,7 +90,10 @@ class Clocks:
         return node in self._formulas
 
     def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
-        """Attach the clock tracer to a process, then call ``then``. Emit ``problem`` on failure."""
+        """Have the clock tracer apply a node's skew to its new process ``pid``, then call ``then``.
+
+        A failure is emitted as a ``problem`` event, unless the process has exited meanwhile.
+        """
         assert self._tracer
         assert self._worker
 
@@ -164,6 +167,7 @@ class Clocks:
             self._conditions.pop(node.name, None)
         else:
             self._conditions[node.name] = condition
+        # The clock was not skewed and need not be, so the tracer has nothing to do.
         if formula is None and node.name not in self._formulas:
             done(None)
             return
@@ -247,6 +251,7 @@ class Clocks:
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
         """Emit ``clock`` for the tracer's result, and ``lapsed`` if another program removed the skew."""
+        # ``put_back`` lists the processes whose clock patch the tracer found removed.
         if pids := result.get("put_back"):
             detail = (
                 f"another program removed the clock skew of {', '.join(f'process {pid}' for pid in pids)}"

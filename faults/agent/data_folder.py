@@ -19,9 +19,9 @@ def write_files(data: str | None, files: Mapping[str, str]) -> None:
 
 
 def wipe(data: str | None) -> None:
-    """Remove everything inside the folder, but not the folder.
+    """Remove everything inside the data folder ``data``, but not the folder.
 
-    Links are removed, not followed. Raises OSError.
+    Does nothing if ``data`` is unset or the root directory. Links are removed, not followed. Raises OSError.
     """
     if not data or os.path.realpath(data) == "/":
         return
@@ -58,6 +58,7 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         return destination
 
     def names_to_skip(folder: str, names: list[str]) -> list[str]:
+        """Return the entries of a folder that ``copytree`` must ignore: skipped paths and special files."""
         paths = {name: os.path.join(folder, name) for name in names}
         # copytree creates these without the copy function, so their owners are set afterward.
         folders_and_links.extend([os.path.join(folder, "."), *filter(os.path.islink, paths.values())])

@@ -34,7 +34,11 @@ class DiskWiper:
         node.placed = frozenset(_list_files(node.spec.data))
 
     def record_outside_writes(self, nodes: Iterable[Node]) -> None:
-        """Record where else these nodes write, before they are killed for a wipe."""
+        """Store in ``node.elsewhere`` the files outside its data folder that each node has open for writing.
+
+        Call this before the nodes are killed for a wipe or power loss, which would miss those files.
+        """
+        # Only running nodes that the agent created are inspected, not discovered ones (``place.found``).
         alive = [candidate for candidate in nodes if candidate.pid is not None and not candidate.place.found]
         for name, members in (self._members(alive) if alive else {}).items():
             node = next(candidate for candidate in alive if candidate.name == name)
@@ -48,6 +52,7 @@ class DiskWiper:
         Its declared ``files`` are restored immediately, and the output of set-up at its next start.
         """
         if node.spec.replaceable:
+            # The runner wipes such a node by replacing its container, so only record when the wipe was due.
             node.wipe_due = now()
             return
         all_data_lost, evidence = self._wipe(node)
@@ -61,9 +66,11 @@ class DiskWiper:
         if not data_folder:
             return False, "its data folder is not specified"
         try:
+            # ``node.placed`` holds the files that the node did not write itself.
             file_count = sum(1 for file in _list_files(data_folder) if file not in node.placed)
             wipe(data_folder)
             remaining = os.listdir(data_folder)
+            # If a copy of the set-up files exists (``kept``), mark it to be restored at the next start.
             node.bare = node.spec.kept is not None
             write_files(data_folder, node.spec.files)
             if node.spec.disk:
@@ -83,8 +90,13 @@ class DiskWiper:
 
 
 def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
-    """Return (False or None, reason) if a fault on the data directory may miss the node's data."""
+    """Check whether a fault on a node's data folder may miss the node's data.
+
+    Returns (False, reason) if the node writes to files outside the folder (``node.elsewhere``), and (None,
+    reason) if it has never written to the folder, so that the effect is unknown. Otherwise returns None.
+    """
     data_folder = node.spec.data
+    # ``node.placed`` holds the files that the node did not write itself.
     node.wrote = node.wrote or any(file not in node.placed for file in _list_files(data_folder))
     if node.elsewhere:
         listed_files = ", ".join(node.elsewhere[:_MAX_LISTED_FILES]) + (
@@ -128,7 +140,7 @@ def _is_open_for_overwrite(pid: int, fd: str) -> bool:
 
 
 def _list_files(data_folder: str | None) -> Iterator[File]:
-    """Yield the path, size and modification time of each file below the data folder."""
+    """Yield the path, size and modification time of each file below the data folder, if there is one."""
     for folder, _, names in os.walk(data_folder) if data_folder else ():
         for name in names:
             path = os.path.join(folder, name)

@@ -125,8 +125,10 @@ class Loop:
     def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
         wait_s = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
+        # The next timer is approximate, so round up to epoll's resolution of 1 ms.
         if 0 < wait_s < max_s and self._may_overrun():
             return math.ceil(wait_s * 1000) / 1000
+        # The next timer is too close for that resolution.
         if 0 < wait_s <= _FINAL_S and wait_s < max_s:
             time.sleep(wait_s)
             return 0.0
@@ -135,6 +137,7 @@ class Loop:
 
     def _may_overrun(self) -> bool:
         """Return whether the next timer is approximate, and no exact one follows it closely."""
+        # ``_timers`` is a heap of (due time, sequence number, timer). Entry i has the children 2i+1 and 2i+2.
         until = self._timers[0][0] + 2 * _FINAL_S
         positions = [0]
         for position in positions:  # the heap's entries up to ``until`` form a tree at its root
@@ -145,6 +148,7 @@ class Loop:
         return True
 
     def _run_due_timers(self) -> None:
+        """Pop the due entries (time, sequence number, timer) off the heap, and run those not cancelled."""
         current_time = now()
         while self._timers and self._timers[0][0] <= current_time and not self._stopped:
             call = heapq.heappop(self._timers)[2].call

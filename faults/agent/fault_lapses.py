@@ -25,8 +25,9 @@ class Lapses:
     def record_check(
         self, gone: Mapping[str | None, str], now: float, floor: Mapping[str | None, float] | None = None
     ) -> None:
-        """Record a check at ``now``. ``gone`` describes the missing state of each affected node.
+        """Record a check, at ``now``, of whether a fault is in effect. A period without effect is a lapse.
 
+        ``gone`` maps each node on which the fault is not in effect to a description; other nodes' lapses end.
         A new lapse is dated from the previous check, but not before the node's ``floor``, the time at which
         the fault was applied.
         """
@@ -42,7 +43,7 @@ class Lapses:
         self._checked_at = now
 
     def mark_applied(self, now: float) -> None:
-        """Record that the state was applied at ``now``, so that no new lapse is dated earlier."""
+        """Record that the fault was applied at ``now``, so that no later failure of it is dated earlier."""
         self._checked_at = now
 
     def end(self, node: str | None, now: float) -> None:
@@ -61,7 +62,7 @@ class Lapses:
         self._emit("lapsed", what=self._what, detail=detail, **{"from": since, "to": until})
 
     def _emit_lapse(self, node: str | None, until: float | None) -> None:
-        """Emit ``lapsed`` for a node's open lapse. ``until`` is None while the lapse continues."""
+        """Emit ``lapsed``: a fault was not in effect on a node until ``until`` (None: it still is not)."""
         lapse = self._open_lapses[node]
         node_field = {"node": node} if node is not None else {}
         times = {"from": lapse.since, "to": until}

@@ -14,7 +14,8 @@ from faults.agent.storage import power
 def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
     """Return the agent's capabilities by name: a boolean, a reason for absence, or a text value.
 
-    Probing takes up to 0.1 s, so callers should cache the result.
+    Probing takes up to 0.1 s, so callers should cache the result. ``holders`` are the fault reconcilers, each
+    of which adds its own capabilities.
     """
     return {
         "ptrace": _read_sysctl("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",

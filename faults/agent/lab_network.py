@@ -89,7 +89,7 @@ class Lab:
         self._netlink.transact([netlink.link_up(1), netlink.address(1, _GATEWAY, 32)])
 
     def add(self, count: int) -> list[LabLocation]:
-        """Create ``count`` namespaces with their links, addresses and routes.
+        """Create the network namespaces of ``count`` new nodes, with their links, addresses and routes.
 
         Raises OSError or ValueError.
         """
@@ -130,7 +130,7 @@ class Lab:
         return LabLocation(index, net_namespace()), Netlink(buffer=1 << 16)
 
     def _connect_to_switch(self, locations: Sequence[LabLocation]) -> None:
-        """Create each node's veth pair, and the switch's route and neighbour entry for it."""
+        """Connect each node to the switch, the routing namespace: add a veth pair, route and neighbour."""
         veth_pairs = [
             netlink.veth(
                 f"v{location.index}",

@@ -175,6 +175,7 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
         os._exit(FORBIDDEN)
     wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
+    # The empty handler makes each child's exit write to the wakeup pipe.
     signal.signal(signal.SIGCHLD, lambda *_: None)
     agent_pid = os.fork()
     if agent_pid == 0:
@@ -194,6 +195,7 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
     """
     poll = select.poll()
     poll.register(wakeup_read_fd, select.POLLIN)
+    # An event mask of 0 still reports a hang-up, which means that the outer process has exited.
     poll.register(outer_pipe_fd, 0)
     poll.register(0, select.POLLRDHUP)
     timeout_ms: int | None = None
@@ -210,6 +212,7 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
                 break
         if outer_pipe_fd in ready or (not ready and timeout_ms is not None):
             return 1
+        # Descriptor 0 is stdin. The runner has closed it, so start the agent's grace period.
         if 0 in ready:
             poll.unregister(0)
             timeout_ms = int(_TIMEOUT_S * 1000)

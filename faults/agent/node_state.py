@@ -255,12 +255,15 @@ class Node:
 
     @property
     def startable(self) -> bool:
-        """Whether the agent can start the node. An existing node needs a start or restart command."""
+        """Whether the agent can start the node: by forking it, or with its start command (``spec.back``)."""
         return self.forked or bool(self.spec.back)
 
     @property
     def forked(self) -> bool:
-        """Whether the agent itself forks the node's main process: a local node, or one with ``run``."""
+        """Whether the agent itself forks the node's main process.
+
+        It does for a local node, and for a discovered one (``place.found``) that has a ``run`` command.
+        """
         return not self.place.found or bool(self.spec.run)
 
     @property

@@ -33,7 +33,7 @@ def read_port_references(raw: Any) -> tuple[Port, ...]:
 
 
 def number_of(ports: Ports, asked: Port) -> int | None:
-    """Resolve a port reference. Return None if ``ports`` does not declare the name."""
+    """Return the number of the port ``asked``, a name or a number; None if ``ports`` lacks the name."""
     return ports.get(asked) if isinstance(asked, str) else asked
 
 
@@ -43,4 +43,5 @@ def numbers(ports: Ports, asked: Iterable[Port]) -> frozenset[int]:
 
 
 def _is_number(value: Any) -> bool:
+    """Return whether a value is a valid port number."""
     return isinstance(value, int) and not isinstance(value, bool) and 0 < value < 65536

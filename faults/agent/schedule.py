@@ -33,6 +33,7 @@ OF_LINKS = ("cuts", "port_cuts", "links")
 
 def without_nodes(change: Change, names: Container[str]) -> Change:
     """Return the change without the state and events that affect these nodes' processes."""
+    # Link sections (``OF_LINKS``) stay as they are. All other sections are keyed by node name.
     state = {
         part: {node: entry for node, entry in section.items() if node not in names}
         if part not in OF_LINKS and section
@@ -82,7 +83,7 @@ class Schedule:
         return self._pending[0].at if self._pending else None
 
     def due(self, now: float) -> Change | None:
-        """Pop the first change if it is due."""
+        """Remove and return the earliest pending change if it is due at ``now``, and record it as started."""
         if self._pending and self._pending[0].at <= now:
             change = self._pending.pop(0)
             self._started[change.key] = change

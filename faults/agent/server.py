@@ -73,6 +73,12 @@ class Server:
         run: str | None = None,
         claims: Claims | None = None,
     ) -> None:
+        """Create and connect the agent's components, then start reading requests from ``channel``.
+
+        Without a ``run`` ID, the agent creates its own network of local nodes (the lab). With one, it
+        attaches to existing nodes. The ``no_…_reason`` texts explain a missing clock tracer or monitor
+        process.
+        """
         self._claims = claims
         self._rootless = rootless
         self._has_tracer = tracer is not None
@@ -111,7 +117,7 @@ class Server:
         channel.open(self._handle_line, loop.stop)
 
     def run(self) -> None:
-        """Serve until ``bye``, ``end`` or the end of the channel."""
+        """Serve requests until the agent is shut down (``bye`` or ``end``) or the client disconnects."""
         self._loop.run()
         if self._ended:
             self._channel.drain()
@@ -184,6 +190,7 @@ class Server:
     def _do_hello(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Return the agent's version, clocks, capabilities and addresses."""
         self._host_capabilities = self._host_capabilities or machine_facts(self._reconcilers)
+        # The keys stand for partitions (nft), clock skew (vdso) and the monitor process (eye).
         features = {"nft": self._timeline.can_cut, "vdso": self._has_tracer, "eye": self._monitor is not None}
         return {
             "version": VERSION,
@@ -215,6 +222,7 @@ class Server:
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Discover existing nodes, start tracking them, and return their locations."""
+        # Only an agent that creates its own nodes has a lab.
         if self._lab is not None:
             raise Refused("a local agent does not support 'attach'; use 'create'")
         try:
@@ -233,6 +241,7 @@ class Server:
         """Release nodes that have moved to another host."""
         if self._lab is not None:
             raise Refused("a local agent does not support 'leave': its nodes cannot move to another host")
+        # Nodes already listed as remote (``peers``) are skipped. The reply's ``left`` lists undo failures.
         names = [name for name in request["nodes"] if name not in self._nodes.peers]
         self._timeline.require_nodes(names)
         self._tracker.leave(names, lambda problems: reply.ok({"left": problems}))
@@ -259,6 +268,7 @@ class Server:
     def _do_replaced(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Resume the start of a node whose container the runner has replaced."""
         self._timeline.require_nodes([request["node"]])
+        # ``gone`` is the runner's finding on whether the node's data was lost, and ``why`` its evidence.
         finish_replacement(self.emit, self._nodes[request["node"]], request["gone"], str(request["why"]))
         return {}
 
@@ -353,6 +363,7 @@ class Server:
         self._nodes.stop(names, request.get("signal", "term"), within, partial(reply.ok, {}))
 
     def _do_members(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Return the pid, state and command name of each process of the requested nodes."""
         by_node = self._nodes.members(self._nodes[node] for node in self._requested_nodes(request))
         return {
             name: [{"pid": member.pid, "state": member.state, "comm": member.comm} for member in members]
@@ -382,9 +393,11 @@ class Server:
         self._usage.measure(self._requested_nodes(request), speeds, reply.ok)
 
     def _do_renew(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Extend the lease of the active faults to ``lease`` seconds from now, and return its expiry time."""
         return {"until": self._timeline.renew(float(request["lease"]))}
 
     def _do_reconcile(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Replace the scheduled fault changes with the request's, whose version number is ``generation``."""
         generation = int(request["generation"])
         self._timeline.reconcile(generation, request["changes"])
         return {"generation": generation}
@@ -394,9 +407,13 @@ class Server:
         self.end("bye", lambda problems: reply.ok({"left": problems}))
 
     def end(self, key: str, on_ended: Callable[[list[str]], None]) -> None:
-        """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``on_ended``."""
+        """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``on_ended``.
+
+        ``key`` labels the healing change in its event.
+        """
 
         def stop_own_nodes(errors: list[str]) -> None:
+            # Discovered nodes (``place.found``) were not created by the agent, and keep running.
             own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
             self._nodes.when_quiet(
                 lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(shut_down, errors))
@@ -436,6 +453,7 @@ class Server:
         return self._nodes[node].place.namespace
 
     def _on_nodes_moved(self) -> None:
+        """Update this run's exclusive claims and the monitor process after nodes have changed location."""
         if self._claims:
             self._claims.follow(self._attached.places())
         self._send_nodes_to_monitor()
@@ -452,6 +470,8 @@ class Server:
         if self._monitor is None:
             return
         pid = os.getpid()
+        # ``ns`` is the path of the node's network namespace, and ``others`` are its secondary addresses. A
+        # node in a shared namespace is identified by its pids. ``away`` means that it has no namespace now.
         nodes = [
             {"name": node.name, "address": node.place.address, "ns": f"/proc/{pid}/fd/{node.place.namespace}"}
             | {"others": node.place.others}
@@ -466,6 +486,7 @@ class Server:
         }
         ports = {name: dict(location.ports) for name, location in self._nodes.places.items()}
         request = {"do": "nodes", "nodes": nodes, "far": remote, "ports": ports}
+        # ``eye`` addresses the monitor process, and the ID 0 marks a request of the agent itself.
         self._monitor.write(encode({"id": 0, "eye": True, **request}))
 
     def _monitor_exited(self) -> None:

@@ -50,6 +50,7 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
     if len(strobes) > 1:
         raise ValueError("two clock strobes overlap; a clock can have only one strobe at a time")
     rate = sum(ppm for _, ppm in drifts) * 1e-6
+    # The formula counts time from one reference: the strobe's start, or else the latest drift's start.
     if strobes:
         since, amplitude, half_period_s = strobes[0]
         reference_s, strobe_ns, half_ns = since, round(amplitude * _NS), round(half_period_s * _NS)
@@ -84,9 +85,11 @@ def offset_at(clock: Mapping[str, Any], t: float) -> float:
 
 
 def skewed_time(line: SkewFormula, wall_ns: int) -> int:
-    """Return the reading of a patched clock at true time ``wall_ns``, using the patch's formula."""
+    """Return the reading, at true time ``wall_ns``, of a clock with the skew parameters ``line``."""
     elapsed_ns = wall_ns - line["ref_ns"]
+    # The drift rate is a fixed-point number with 32 fractional bits.
     skewed_ns = wall_ns + (elapsed_ns * line["rate_q32"] >> 32) + line["offset_ns"]
+    # The strobe adds its amplitude in every second half period.
     if line["strobe_half_ns"] and abs(elapsed_ns) // line["strobe_half_ns"] % 2:
         skewed_ns += line["strobe_ns"]
     return skewed_ns

@@ -52,10 +52,12 @@ def supported() -> bool:
     """Return whether SOCK_DESTROY is available and permitted, by trying a nonexistent socket."""
     diag_socket = Netlink(_SOCK_DIAG, 1 << 16)
     try:
+        # A socket ID with both ports 1, zero addresses and no cookie. 0xFFF below selects all TCP states.
         unused_id = b"\0\1\0\1" + bytes(36) + b"\xff" * 8
         diag_socket.ask(
             _DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + unused_id
         )
+    # The kernel accepted the request and looked for the socket.
     except FileNotFoundError:
         return True
     except OSError:
@@ -66,9 +68,10 @@ def supported() -> bool:
 
 
 def read_pairs(raw: Mapping[str, Any], known: Iterable[str]) -> set[Pair]:
-    """Expand the protocol's ``pairs`` field into unordered pairs of nodes.
+    """Expand a connection reset's pairs of node groups into unordered pairs of nodes.
 
-    Raises LookupError for an unknown node and ValueError for an invalid block index.
+    ``raw["blocks"]`` lists the groups, and ``raw["pairs"]`` pairs of their indices. Raises LookupError for a
+    node that is not in ``known`` and ValueError for an invalid index.
     """
     blocks: Sequence[Sequence[str]] = raw["blocks"]
     names = set(known)
@@ -190,6 +193,7 @@ def _node_pair(end: ConnectionEnd, node_by_address: Mapping[bytes, str]) -> Pair
 
 def _destroy(diag_socket: Netlink, end: ConnectionEnd) -> None:
     """Destroy a socket, unless the RST from its peer has already closed it."""
+    # 0xFFF selects all TCP states.
     request = _REQUEST.pack(end.family, socket.IPPROTO_TCP, 0, 0xFFF) + end.identity
     try:
         diag_socket.ask(_DESTROY, ACK, request)

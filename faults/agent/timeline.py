@@ -53,6 +53,11 @@ class Timeline:
         holders: Sequence[Reconciler] = (),
         cuts: ReceiverPartitions | None = None,
     ) -> None:
+        """Create an empty fault schedule and start the periodic checks.
+
+        ``holders`` are the reconcilers, each of which applies one section (``part``) of the desired state.
+        ``cuts`` applies partitions to existing nodes; without it, the local driver's table is created.
+        """
         self._loop = loop
         self._emit = emit
         self._nodes = nodes
@@ -107,7 +112,11 @@ class Timeline:
         return self._schedule.generation
 
     def renew(self, seconds: float) -> float:
-        """Renew the lease and return its monotonic expiry time. Raises ValueError."""
+        """Extend the lease, after which all faults end, to ``seconds`` from now. Raises ValueError.
+
+        Returns the monotonic expiry time. If the previous lease expired during a partition, the gap is
+        reported as a period in which the partition was not in effect.
+        """
         if not 0 < seconds <= 3600:
             raise ValueError("a lease must last more than 0 s and at most an hour")
         renewed_at = now()
@@ -214,6 +223,7 @@ class Timeline:
             signal_number(node_status.get("signal", "kill"))
             if node_status["is"] not in (DOWN, PAUSED):
                 raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
+        # Before a node's disk is wiped or damaged, note which files it writes outside its data folder.
         wiped = {
             name for name, node_status in status.items() if node_status.get("wipe") or node_status.get("disk")
         }
@@ -249,6 +259,7 @@ class Timeline:
                 raise ValueError(f"{name} has no version {version!r}")
 
     def _prepare_cuts(self, cuts: DesiredPartitions) -> PreparedTransaction | receiver_tables.PreparedSets:
+        """Precompute the nftables update that applies these partitions."""
         assert self._cuts
         return self._cuts.prepare(cuts, self._locations(), now())
 
@@ -364,7 +375,8 @@ class Timeline:
     def _report_began(
         self, change: Change, began_at: float, problems: list[str], done: Callable[[list[str]], None]
     ) -> None:
-        """Emit ``began_at`` for a change that has been applied, and pass its errors to ``done``."""
+        """Emit the ``began`` event for a change that has been applied, and pass its errors to ``done``."""
+        # When applying it started, when that finished, and when it was scheduled.
         times = {"at": round(began_at, 6), "done": round(now(), 6), "asked": change.at}
         self._emit("began", **times, generation=change.generation, key=change.key, problems=problems)
         done(problems)
@@ -377,6 +389,7 @@ class Timeline:
         if self._cuts is None:
             return [f"partitions: {self._no_cuts_reason}"]
         instant = now()
+        # Record any damage to the old rules before they are replaced.
         self._check_partitions(instant)
         try:
             prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare_cuts(desired)
@@ -399,6 +412,7 @@ class Timeline:
         if self._lease.just_expired(_boot_time()):
             self.heal("lease", lambda problems: self._emit("lease", left=problems))
         self._check_partitions(instant)
+        # Remove the idle partition tables when no partition is active and no change is scheduled.
         if self._cuts and not self._cuts.cutting and next_change_at is None and not self._state.get("links"):
             # Removing a chain drops the namespace's queued packets, so link faults must have ended.
             with contextlib.suppress(OSError):  # tried again at the next tick
@@ -409,6 +423,7 @@ class Timeline:
                 self._lapses[reconciler.part].record_check(
                     reconciler.find_drift(instant) if self._state.get(reconciler.part) else {}, instant
                 )
+            # Scan less often if scanning would take more than its share of a CPU core.
             self._next_scan = instant + max(_SCAN_INTERVAL_S, (now() - instant) / _SCAN_CPU_SHARE)
 
     def _check_partitions(self, instant: float) -> None:
@@ -424,6 +439,7 @@ class Timeline:
     def _check_processes(self) -> None:
         """Record a lapse for each node that should be down or paused but has a running process."""
         checked_at = now()
+        # Skip nodes that are in transition: those with a task in progress, and those that are starting.
         watched = [
             candidate
             for candidate in self._nodes.all.values()

@@ -109,7 +109,7 @@ class UndoLog:
             self._fd = -1
 
     def _append(self, line: bytes) -> None:
-        """Append pending closures and ``line``, rolling back a partial write."""
+        """Append the ``done`` entries that are not yet written, then ``line``. Roll back a partial write."""
         data = b"".join(_encode_line({"done": number}) for number in self._unwritten_closures) + line
         size_before = os.fstat(self._fd).st_size
         try:
@@ -144,7 +144,10 @@ def _encode_line(value: Record) -> bytes:
 
 
 def _read(path: str) -> tuple[dict[int, Record], int, int]:
-    """Return the open records by number, the highest number, and the bytes in complete lines."""
+    """Parse an undo log, in which ``{"n": …}`` opens a record and ``{"done": n}`` closes it.
+
+    Returns the open records by number, the highest number, and the length in bytes of the complete lines.
+    """
     records: dict[int, Record] = {}
     last_number = 0
     try:

@@ -47,6 +47,7 @@ class ClockCondition(OnNodes, key="clocks"):
         for since, amplitude, half_period in self.strobes:
             if int(max(0.0, until - since) / half_period + 1e-9) % 2:  # 1.0 // 0.1 is 9, so add an epsilon
                 error += amplitude
+        # A frozen clock falls behind by the time since it froze.
         return error - (t - until)
 
     def differs(self, other: ClockCondition, start: float, end: float) -> bool:

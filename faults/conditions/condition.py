@@ -85,6 +85,7 @@ class OnLinks(Condition):
     def between(cls, state: Mapping[str, Any], source: str, target: str) -> Self | None:
         """Return a link's condition of this kind from the output of ``NetworkModel.describe``."""
         links = state.get(cls.key) or {"blocks": [], cls.pairs: []}
+        # ``blocks`` are groups of nodes. Each entry gives the condition from group i to group j.
         for i, j, *fields in links[cls.pairs]:
             if source != target and source in links["blocks"][i] and target in links["blocks"][j]:
                 return cls.read(*fields)

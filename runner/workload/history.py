@@ -84,6 +84,7 @@ class Tally:
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
         rank, cumulative = share * self.acknowledged, 0
+        # Outcome codes from ``ACKNOWLEDGED`` up encode latencies, in ascending order.
         for code in sorted(self.codes):
             if code >= ACKNOWLEDGED:
                 cumulative += self.codes[code]
@@ -96,9 +97,11 @@ def tally(parts: Iterable[tuple[Stream, float, float]]) -> Tally:
     """Count the outcomes of each stream's requests scheduled in ``[start, end)``."""
     codes, due = Counter[int](), 0
     for stream, start, end in parts:
+        # ``from_`` converts a time to the number of the first request scheduled at or after it.
         first, stop = stream.from_(start), stream.from_(end)
         codes.update(stream.outcomes[first:stop])
         due += max(stop - first, 0)
+    # These requests have no outcome from a node, so they count as missed.
     del codes[UNRECORDED], codes[CLIENT_FAILED]
     return Tally(codes, due - codes.total())
 
@@ -156,16 +159,22 @@ class Stream:
     def acknowledged_between(self, start: float, end: float) -> int:
         """Count the writes that were both due and acknowledged in an interval."""
         numbers = range(self.from_(start), min(self.from_(end), len(self.outcomes)))
+        # Outcome codes from ``ACKNOWLEDGED`` up mean success, and encode the latency.
         return sum(self.outcomes[n] >= ACKNOWLEDGED and self.acknowledged_at(n) <= end for n in numbers)
 
     def late_s(self, start: float, end: float) -> float:
         """Return the load generator's maximum delay in an interval."""
+        # ``late`` holds (start, end, maximum delay) in order of time. Select those that overlap the interval.
         first = bisect_left(self.late, start, key=lambda span: span[1])
         last = bisect_right(self.late, end, key=lambda span: span[0])
         return max((delay_s for _, _, delay_s in self.late[first:last]), default=0.0)
 
     def on_time(self, start: float, end: float, most_s: float) -> Iterator[tuple[Stream, float, float]]:
-        """Yield the intervals in which the generator was at most ``most_s`` late and its host not busy."""
+        """Yield (stream, start, end) for the parts of an interval in which the load generator kept up.
+
+        Periods in which it was more than ``most_s`` late, or its host was short of CPU (``busy``), are cut
+        out.
+        """
         late_spans = [
             (span_start, span_end) for span_start, span_end, delay_s in self.late if delay_s > most_s
         ]
@@ -223,7 +232,7 @@ class NodeReadBack:
     heights: list[int] = field(default_factory=list)
 
     def height(self, t: float) -> int:
-        """Return the greatest height that had been read by ``t``."""
+        """Return the greatest block height read by the time ``t``; before any, one below the first height."""
         index = bisect_right(self.times, t)
         return self.heights[index - 1] if index else self.heights[0] - 1
 
@@ -234,6 +243,7 @@ class NodeReadBack:
         """
         if not self.heights:
             return -inf
+        # ``heights[i]`` was reached at ``times[i]``. The height of the final re-read takes precedence.
         top_height = self.heights[-1] if self.audited_height is None else self.audited_height
         if self.heights[0] - 1 > top_height - more:
             return -inf
@@ -328,6 +338,7 @@ class WorkloadHistory:
 
     def busy_share(self, start: float, end: float) -> float:
         """Return the mean CPU pressure in an interval, or 0 if none was reported."""
+        # ``busy`` holds (end of a period, pressure). One further entry covers the end of the interval.
         first = bisect_left(self.busy, (start, 0.0))
         last = bisect_right(self.busy, (end, 1.0))
         pressures = [pressure for _, pressure in self.busy[first : last + 1]]

@@ -15,7 +15,10 @@ _ACKNOWLEDGED = bytes(code >= ACKNOWLEDGED for code in range(256))
 
 
 def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
-    """Count the writes included within ``within_s`` of their scheduled time. The result is cached."""
+    """Count the writes included in a block within ``within_s`` of their scheduled time, and cache that.
+
+    The four counts are cumulative, by second since the workload's start (``load.at``).
+    """
     if within_s not in load.included:
         seconds = int(load.stopped - load.at) + 1
         columns = [[0] * (seconds + 1) for _ in range(4)]
@@ -29,7 +32,10 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     """Add one stream's writes to the four per-second columns of an ``Inclusion``.
 
     The columns count the writes that were acknowledged, certainly included in time, possibly included in
-    time, and without a recorded response.
+    time, and without a recorded response. A write's block appeared between ``load.came_after`` (when it was
+    last known not to exist) and ``load.came`` (when it was first seen), both in ms after the workload's
+    start, ``load.at``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the time
+    that the read-back allows.
     """
     found_ms, earliest_ms = (
         by_stream.get(stream.number, array("I")) for by_stream in (load.came, load.came_after)

@@ -74,6 +74,8 @@ def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
     No value is written twice, so a register that had a value before a request and after its response had it
     throughout. A rejection that another order of concurrent operations explains is not returned.
     """
+    # For each (key, value): the time by which the register had taken that value, and the latest time at which
+    # it certainly still had it.
     first_known_at: dict[tuple[str, Value], float] = {}
     last_held_at: dict[tuple[str, Value], float] = {}
     for operation in (operation for operation in operations if operation.outcome == OK):
@@ -100,6 +102,7 @@ class _Register:
     """The operations on one key, grouped by value."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
+        """Index one register's operations: the write of each value, and the time span of its reads."""
         self._operations = operations
         self._writers: dict[Value, Operation] = {}
         self._reads: dict[Value, list[float]] = {}
@@ -122,7 +125,10 @@ class _Register:
                     span[1] = start
 
     def candidates(self) -> Iterator[_Candidate]:
-        """Yield the contradictions in the history."""
+        """Yield each violation of linearizability, as its time and a function that builds the anomaly.
+
+        A chain is a write (its root), the compare-and-sets that build on it, and the reads of their values.
+        """
         yield from self._link_writes()
         chains: list[_Chain] = []
         for root in self._roots:
@@ -132,9 +138,11 @@ class _Register:
         yield from self._cycles()
 
     def _link_writes(self) -> Iterator[_Candidate]:
-        """Find the writes that took effect: those that were acknowledged or observed.
+        """Link the writes that took effect, because they were acknowledged or observed, into chains.
 
-        The others can be left out, because nothing depends on them.
+        A plain write is the root of a chain, and a compare-and-set follows the value that it replaced. Yields
+        an anomaly candidate for a value that cannot have been written or was replaced twice. Other writes can
+        be left out, because nothing depends on them.
         """
         writers = self._writers
         needed = [value for value, writer in writers.items() if writer.outcome == OK]
@@ -156,16 +164,23 @@ class _Register:
                 yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
 
     def _follow_chain(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
-        """Add the chain that begins with a value, or return the first contradiction inside it."""
+        """Check the chain of a written value and the compare-and-sets that successively replaced it.
+
+        Returns an anomaly candidate if an operation ended before one that precedes it in the chain began.
+        Otherwise appends the chain's earliest end and latest start to ``chains``, and returns None.
+        """
         root, writer = value, self._writers.get(value)
+        # The initial, empty value has no writer: it exists before all operations.
         first_end, last_start = (inf if writer else -inf), -inf
         while True:
+            # ``end`` becomes the time by which this value was certainly in the register.
             end = inf
             if writer is not None:
                 if writer.start > last_start:
                     last_start = writer.start
                 if writer.outcome == OK:
                     end = writer.end
+            # The earliest end and the latest start of this value's reads.
             span = self._reads.get(value)
             if span is not None and span[0] < end:
                 end = span[0]
@@ -181,7 +196,11 @@ class _Register:
             value = writer.value
 
     def _overlaps(self, chains: list[_Chain]) -> Iterator[_Candidate]:
-        """Yield the first two chains in which each has an operation that precedes one of the other."""
+        """Yield the first two chains in which each has an operation that precedes one of the other.
+
+        A chain is a write with the compare-and-sets and reads that depend on it, so two chains cannot
+        interleave. The chains are swept by earliest end, and ``longest`` is the one that extends furthest.
+        """
         chains.sort(key=itemgetter(0))
         longest = _Chain(inf, -inf, None)
         for chain in chains:
@@ -192,8 +211,9 @@ class _Register:
                 longest = chain
 
     def _cycles(self) -> Iterator[_Candidate]:
-        """Yield compare-and-sets that each replaced the value of another, without a write at the start."""
+        """Yield an anomaly candidate for each cycle of compare-and-sets that replaced each other's values."""
         remaining = dict(self._replaced_by)
+        # Discard those that descend from a plain write or from the empty register.
         for value in self._roots:
             while (writer := remaining.pop(value, None)) is not None:
                 value = writer.value
@@ -219,6 +239,7 @@ class _Register:
             if operation.outcome == UNKNOWN and operation.value not in observed:
                 observed.add(operation.value)
                 evidence += filter(None, [self._observer(operation.value)])
+        # Remove duplicates, and sort by start, end and kind.
         return Anomaly(kind, tuple(sorted(dict.fromkeys(evidence), key=itemgetter(0, 1, 2))))
 
     def _observer(self, value: Value) -> Operation | None:
@@ -238,7 +259,10 @@ class _Register:
         return self._anomaly("lost_update", self._writers.get(rivals[0].expected), *rivals)
 
     def _chain_members(self, root: Value) -> tuple[list[Operation], dict[Value, int]]:
-        """Return the operations of a chain, and the position of each of its values."""
+        """Return the operations on the value ``root`` and on its successors by compare-and-set.
+
+        Also returns each value's position in that chain. Failed reads are left out.
+        """
         positions, value = {root: 0}, root
         while (writer := self._replaced_by.get(value)) is not None:
             value = writer.value
@@ -251,7 +275,10 @@ class _Register:
     def _with_connecting_writes(
         self, positions: dict[Value, int], *ends: Operation
     ) -> list[Operation | None]:
-        """Return some operations of a chain with the writes that connect them."""
+        """Return the operations ``ends``, and the writes of all values from their first to their last.
+
+        ``positions`` gives the order in which compare-and-sets replaced the values.
+        """
         indexes = [positions[operation.value] for operation in ends]
         return [*ends, *map(self._writers.get, list(positions)[min(indexes) : max(indexes) + 1])]
 
@@ -281,9 +308,11 @@ class _Register:
     def _straddle(
         self, root: Value, ends_before: float, starts_after: float
     ) -> tuple[float, float, list[Operation | None]]:
-        """Pick two close operations of a chain: one ends before a time, and one starts after another.
+        """Pick two operations of a chain: one ends before ``ends_before``, one starts after ``starts_after``.
 
-        Return that end, that start and the operations.
+        The chain is the value ``root`` and its successors by compare-and-set. To keep the evidence small, the
+        two are as close in the chain as possible. Returns that end, that start, and both operations with the
+        writes between them.
         """
         members, positions = self._chain_members(root)
         late = min((operation for operation in members if operation.start > starts_after), key=itemgetter(0))

@@ -33,6 +33,8 @@ def _classify_missing(load: WorkloadHistory) -> MissingWrites:
         for stream in load.streams.values():
             absent, still_pending = stream.acknowledged - read_back.found.get(stream.number, empty), empty
             wrong_value = absent & read_back.wrong.get(stream.number, empty)
+            # After an incomplete read-back, only keys that the node explicitly reported missing count. After
+            # a block scan (``walks``), a missing write may still be waiting for inclusion.
             if reader in unread:
                 absent &= read_back.absent.get(stream.number, empty)
             elif load.walks and absent:
@@ -51,12 +53,16 @@ def _pending_writes(
     load: WorkloadHistory, read_back: NodeReadBack, stream: Stream, missing: Bitset
 ) -> Bitset:
     """Return the missing writes that a node's chain has not had enough blocks or time to include."""
+    # Writes acknowledged during the last few blocks may still be waiting for inclusion.
     pending = _acknowledged_since(missing, stream, read_back.passed(_inclusion_blocks(load)), load.timeout)
+    # Old journals have no final re-read of the chain (the audit).
     if not load.audits:
         return pending
+    # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
     # A block that was confirmed elsewhere when the read-back began had all of 'find.within' to arrive.
     audit_start = load.until - load.within
+    # When each write's block was first seen, in ms after the workload's start; 0 if never.
     found_ms = load.came.get(stream.number, ())
     for other in load.read.values():
         if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
@@ -66,16 +72,18 @@ def _pending_writes(
                 for number in found_elsewhere
                 if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.at)
             )
+    # Writes in blocks that have not reached the confirmation depth are pending too.
     return pending | missing & read_back.unconfirmed.get(stream.number, Bitset())
 
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:
-    """Return the number of blocks that suffices for inclusion, based on the included writes."""
+    """Return how many blocks a write may take to be included: twice the median delay, plus a margin."""
     return 2 * next(_delays_from_median(load), 0) + SPARE_BLOCKS
 
 
 def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
     """Yield the inclusion delays, in blocks, in ascending order from the median on."""
+    # ``load.waits`` is a histogram: delay in blocks → number of writes.
     cumulative = 0
     for delay_blocks in sorted(load.waits):
         cumulative += load.waits[delay_blocks]
@@ -115,7 +123,7 @@ class AffectedWrite:
 
 
 def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> Iterator[AffectedWrite]:
-    """Yield the writes in ``of``, merging the streams by acknowledgement time."""
+    """Yield each write in ``of`` (reader → stream → numbers) with its readers, by acknowledgement time."""
     affected = union(of)
     streams = [s for s in load.streams.values() if s.number in affected]
     merged = merge(*(_with_acknowledgement_times(stream, affected[stream.number]) for stream in streams))
@@ -132,6 +140,7 @@ def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
     """Return the acknowledged writes that were found more than once, by reader."""
     by_reader: dict[str, WritesByStream] = {}
     for reader, read_back in load.read.items():
+        # Skip a block scan (``walks``) whose final re-read of the chain (the audit) did not complete.
         if load.walks and load.audits and read_back.audited_height is None:
             continue  # the two copies may have been on different forks
         repeated = {

@@ -53,7 +53,10 @@ class RegisterHistory:
     _keys: dict[int, str] = field(default_factory=dict)
 
     def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
-        """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid."""
+        """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid.
+
+        ``clock`` names the recording host, with its clock's offset to the run clock and that offset's error.
+        """
         recorded, operations = self._recorded.setdefault(stream, set()), []
         for number, kind, register_index, start_us, end_us, outcome, text in rows:
             if end_us < start_us:
@@ -64,6 +67,7 @@ class RegisterHistory:
                 register_index, register_key(self.prefix, register_index)
             )
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
+            # This is the self-test of compare-and-set. It passes only if every such request is rejected.
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
                 self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
             times = start_us / 1e6, end_us / 1e6
@@ -109,7 +113,11 @@ class RegisterHistory:
 
     @cached_property
     def cas_problem(self) -> str:
-        """Why the outcomes of compare-and-set cannot be trusted; empty if it has responded both ways."""
+        """Why compare-and-set outcomes cannot be trusted; empty if they can, or if the workload has none.
+
+        They are trusted if at least one succeeded, and those that expected a value that was never written
+        (``rejects_unwritten``) were rejected.
+        """
         if not self.has_cas:
             return ""
         if self.rejects_unwritten is None:
@@ -121,10 +129,12 @@ class RegisterHistory:
 
     @cached_property
     def anomalies(self) -> list[Anomaly]:
-        """An anomaly of each register that is not linearizable. Requests that failed a control prove none."""
+        """An anomaly of each register that is not linearizable, as far as the requests can be trusted."""
+        # Nothing can be proved if a value was written twice, or if no read ever returned a written value.
         if self.has_repeats or not self.reads_written:
             return []
         operations = self.operations
+        # Compare-and-set failed its self-test, so treat each as a write that may or may not have applied.
         if self.cas_problem:
             operations = [
                 operation._replace(kind=WRITE, expected=None, outcome=UNKNOWN)

@@ -279,6 +279,7 @@ class StoppedThreads:
             time.sleep(_FREE_RUN_S)
             ptrace(INTERRUPT, tid)
         # Resume the thread past any other stops, until it reaches the stop requested above.
+        # The bits of a wait status above the lowest 16 hold the ptrace event.
         while self._stops_again(tid, intercepted_signals) and self._held_stops[tid] >> 16 != EVENT_STOP:
             ptrace(CONT, tid)
         for signum in intercepted_signals:
@@ -297,6 +298,7 @@ class StoppedThreads:
             self._handle_status(tid, status)
             return False
         self._held_stops[tid] = status
+        # A stop without a ptrace event (the upper bits), and not the SIGTRAP of a single step, is a signal.
         if status >> 16 == 0 and os.WSTOPSIG(status) != signal.SIGTRAP:
             intercepted_signals.append(os.WSTOPSIG(status))
         return True
@@ -328,6 +330,7 @@ def seize(tid: int) -> bool:
         ptrace(SEIZE, tid, 0, FOLLOW)
         return True
     except OSError as e:
+        # The thread is gone, a zombie (Z) or dead (X).
         if e.errno == errno.ESRCH or status_field(tid, "State")[:1] in ("", "Z", "X"):
             return False
         tracer_pid = status_field(tid, "TracerPid")

@@ -58,6 +58,7 @@ class TracedNode:
         """Return the pids that should be skewed but whose patch another process has removed."""
         pids = []
         for pid, target in self.processes.items():
+            # ``self.line`` is the active skew. ``target`` is None for a process that cannot be patched.
             with contextlib.suppress(ProcessGone, Refusal):  # after an exec, it is patched again anyway
                 if self.line and target and not (target.patched() and target.has_jumps()):
                     pids.append(pid)
@@ -124,7 +125,11 @@ class TracedNode:
             self._patch_stopped(pid)
 
     def _patch_stopped(self, pid: int) -> None:
-        """Patch, or restore, a process that is stopped after an exec or fork."""
+        """Patch, or restore, a process that is stopped after an exec or fork.
+
+        It is restored if the node has no active skew (``self.line``). ``still`` says that its only thread is
+        stopped.
+        """
         with contextlib.suppress(ProcessGone, Refusal):  # a refusal is kept in ``refused``
             if self.line is None:
                 with Target(pid) as target:
@@ -166,6 +171,7 @@ class TracedNode:
         assert self.line is not None
         target = self.processes.get(pid)
         try:
+            # Try twice: after an exec, the cached address space is stale and must be opened again.
             for _ in range(2):
                 target = target or Target(pid)
                 try:
@@ -180,6 +186,7 @@ class TracedNode:
             self.refused[pid] = str(e)
             if target:
                 target.close()
+            # None marks a process that is traced but cannot be patched.
             self.processes[pid] = None
             raise
         except ProcessGone:
@@ -254,6 +261,7 @@ class TracedNode:
                 positions = stopped.positions()
                 if attempt == 0:
                     target.remove_jumps()
+                # A thread of a paused process cannot leave the injected code by itself, so single-step it.
                 for tid, position in positions.items():
                     if tid not in seen_outside and (
                         not is_in_blob(position)

@@ -65,7 +65,11 @@ class TracerService:
     def set(
         self, node: str, inode: int, line: Line | None, pids: Iterable[int] | None = None
     ) -> dict[str, Any]:
-        """Apply the skew to all processes of the node, or restore them if ``line`` is None."""
+        """Apply the clock skew ``line`` to all processes of the node, or restore them if it is None.
+
+        The processes are ``pids``, or else those in the network namespace ``inode``. ``put_back`` in the
+        result lists the processes whose earlier patch another program had removed.
+        """
         node_state = self._nodes.setdefault(node, ClockedNode())
         node_state.inode = inode
         node_state.pids = None if pids is None else frozenset(pids)
@@ -97,13 +101,15 @@ class TracerService:
                 problems.update(tracer.call(partial(_for_each_pid, [pid], traced_node.attach)))
             self.pump()
         else:
+            # Pid 0 stands for the node as a whole.
             problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
         return self._build_reply(traced_node, skew, problems)
 
     def adopt(self, node: str, pid: int, line: Line) -> dict[str, Any]:
-        """Trace and patch one process that is waiting to exec."""
+        """Trace a node's process that is waiting to exec, and apply the clock skew ``line`` to it."""
         node_state = self._nodes.setdefault(node, ClockedNode())
         namespace_inode = _namespace(pid)
+        # Learn the node's network namespace from the process, unless it is the tracer's own namespace.
         node_state.inode = node_state.inode or (
             namespace_inode if namespace_inode != self._own_namespace else 0
         )
@@ -116,6 +122,7 @@ class TracerService:
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
         """Measure the current clock offset of each process of the node."""
         tracked = self._nodes.get(node, ClockedNode())
+        # ``follower`` holds the node's traced processes and their active skew (``line``), if it has any.
         traced_node = tracked.follower
         selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
         node_pids = sorted({*self._processes(selection), *(traced_node.processes if traced_node else ())})
@@ -210,6 +217,7 @@ class TracerService:
         pids = [traced_pid for traced_pid in traced_node.processes if only in (None, traced_pid)]
         rows = self._measure_with_retry(pids, skew)
         for row in rows:
+            # The skew cannot affect this process, and ``why`` gives the reason.
             if not row["covered"]:
                 problems.setdefault(row["pid"], row["why"])
         for pid, message in traced_node.refused.items():
@@ -250,7 +258,11 @@ class TracerService:
         return rows
 
     def _measure(self, pid: int, skew: Line | None) -> dict[str, Any] | None:
-        """Return a process's measured and expected clock offsets, or None if it has exited."""
+        """Return a process's measured and expected clock offsets, or None if it has exited.
+
+        ``covered`` says whether the skew can affect the process; if not, ``why`` gives the reason. The mirror
+        is the helper process that runs a copy of the vDSO to read its clock.
+        """
         row: dict[str, Any] = {"pid": pid, "offset_ns": None, "error_ns": None, "covered": False, "why": ""}
         try:
             if self._mirror is None:
@@ -284,11 +296,13 @@ class TracerService:
             if node_state.follower is None or node_state.tracer is None:
                 node_state.follower, node_state.tracer = TracedNode(None), Tracer()
             traced_node = node_state.follower
+            # Without a skew, children that are forked from now on are restored too.
             traced_node.line = None
             problems.update(node_state.tracer.call(partial(_for_each_pid, patched_pids, traced_node.restore)))
             handled_pids.update(patched_pids)
             self.pump()
         else:
+            # Pid 0 stands for the node as a whole.
             problems[0] = (
                 f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
             )

@@ -63,8 +63,10 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     close_other_fds(result_fd)
     service = TracerService()
     problems = [] if service.able else [service.why]
+    # Repeat, because a patched process may fork meanwhile. Skip this if the host lacks clock skew support.
     for _ in range(_ROUNDS if service.able else 0):
         tracer_by_pid = _patched_processes(int(record["inode"]))
+        # Leave out processes of other tracers. ``keeper`` is the pid of the tracer that applied this skew.
         restorable = {
             pid: tracer_pid
             for pid, tracer_pid in tracer_by_pid.items()

@@ -181,6 +181,7 @@ class Target:
 
     def patched(self) -> bool:
         """Return whether the injected code is installed. The jumps may be missing if a tracer died midway."""
+        # ``cave`` is the offset of the injected code, which begins with a magic marker.
         return self.read(patch_plan().cave, len(MAGIC)) == MAGIC
 
     def check(self) -> bool:
@@ -189,6 +190,7 @@ class Target:
         image = self.image()
         if image == plan.image:
             return False
+        # ``cave`` is the offset of the injected code, which begins with a magic marker.
         is_patched = image[plan.cave : plan.cave + len(MAGIC)] == MAGIC
         if is_patched:
             image = self._without_patch(image)
@@ -244,11 +246,11 @@ class Target:
         return Line.unpack(self._read_block(self._active_block_index()))
 
     def _active_block_index(self) -> int:
-        """Read which block of the parameter ring is active."""
+        """Read which slot of the ring of skew parameters, in the injected code at ``cave``, is active."""
         return self.read(patch_plan().cave + patch_plan().symbols["index"], 1)[0] % RING
 
     def _read_block(self, index: int) -> bytes:
-        """Read one block of skew parameters from the ring."""
+        """Read one slot of the ring of skew parameters, which is in the injected code at offset ``cave``."""
         return self.read(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, BLOCK.size)
 
     # -- changes

@@ -42,8 +42,10 @@ def check_operations(node: Node, operations: Iterable[Operation]) -> None:
             isinstance(operation["count"], int) and operation["count"] > 0
         ):
             raise ValueError(f"'count' must be a positive integer, not {operation['count']!r}")
+        # ``found`` marks an existing node that the agent has only discovered.
         if node.place.found or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
+        # A ``slow`` disk is ext4 on a loop device, as opposed to a tmpfs.
         if operation["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
             raise ValueError(f"{node.name} cannot lose power: its data folder is not on a loop device")
 

@@ -7,7 +7,11 @@ from fnmatch import fnmatchcase
 
 
 def matching_name(path: str, data: str, pattern: str) -> str | None:
-    """Return a printable path relative to ``data``, if it is inside and the path or its base name matches."""
+    """Return a file's printable path relative to the data folder ``data`` if it matches, otherwise None.
+
+    The glob ``pattern`` may match that path or the base name; with a leading ``./``, only the path. Files
+    outside the folder never match.
+    """
     if path != data and not path.startswith(data + os.sep):
         return None
     name = os.fsencode(path[len(data) + 1 :] or ".").decode(errors="replace")

@@ -36,7 +36,11 @@ def unsupported_reason() -> str:
 
 
 def cut_power(volume: Volume) -> dict[str, Any]:
-    """Discard the volume's unsynced changes and return the fields of a ``storage`` event. Raises OSError."""
+    """Discard the volume's unsynced changes and return the fields of a ``storage`` event. Raises OSError.
+
+    Two canary files verify the power loss: one that was synced earlier must survive, and one that is written
+    now without a sync must be lost.
+    """
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
     _unmount(volume.folder)  # uncovers the root; fails harmlessly if the data is still in use

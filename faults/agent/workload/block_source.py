@@ -52,6 +52,7 @@ class BlockSource:
         if not (self._entry.by_height and (self._hash_entry is None or self._hash_entry.by_height)):
             raise Refused(f"node {self.node}: the query that reads blocks must contain $height")
         parts = [described.get(part) for part in ("path", "post", "body", "command")]
+        # A query that contains ``0x$height`` needs the height in hexadecimal.
         self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
         self._classifier, self._hash_classifier = (
             ResponseClassifier(described, finding=True),
@@ -123,8 +124,10 @@ def _to_reply(result: QueryResult, classifier: ResponseClassifier, sent_at: floa
     kind, reason = classifier.judge(result.status, result.body)
     if kind == ACKED:
         return Reply(PRESENT, sent_at, result.body)
+    # For a lookup, a refusal means "not found".
     if kind == REFUSED:
         return Reply(ABSENT, sent_at, why=reason)
     if result.status // 100 != 2 and result.status not in _AMBIGUOUS_STATUSES:
         return Reply(FAILED, sent_at, why=reason)
+    # An error counts as an absent block only if its message says so.
     return Reply(ABSENT if _NO_BLOCK.search(reason) else ERROR, sent_at, why=reason)

@@ -142,8 +142,13 @@ class ChainReader:
         return self._result
 
     def report(self, now: float) -> list[dict[str, Any]]:
-        """Return the fields of the new ``found`` events."""
+        """Return the fields of the ``found`` events that report the keys read from this node's blocks.
+
+        They cover the keys found since the last call and, once the final re-read of the chain (the audit) is
+        complete, all its keys and the interval in which each block appeared.
+        """
         update = self._found_keys.report()
+        # Only the audit reports duplicates (``twice``), because a reorg can make a key appear again.
         events = [{k: v for k, v in update.items() if k != "twice"}] if update else []
         audit, self._audit = self._audit, None
         if audit is not None:
@@ -177,6 +182,7 @@ class ChainReader:
                 yield from self._probe_future_block()
                 yield from self._follow(thorough=expired)
                 if expected_keys is not None:
+                    # Audit when all keys have first been seen, at the deadline, or when a retry is due.
                     is_ready = not self._audit_attempts and self._found_keys.has(expected_keys)
                     if is_ready or expired or monotonic() >= self._retry_at:
                         yield from self._try_audit(expected_keys, last=expired)
@@ -197,7 +203,9 @@ class ChainReader:
     def _follow(self, *, thorough: bool) -> Steps[None]:
         """Read up to the tip, and record the keys of the blocks that have reached the confirmation depth.
 
-        With ``thorough``, probe all distances beyond empty slots while keys are missing; otherwise only one.
+        A missing block may be an empty slot, so higher blocks are probed too: normally at one further
+        distance, taken in rotation. With ``thorough``, all distances are probed while expected keys are
+        missing.
         """
         while True:
             distances = (
@@ -214,6 +222,7 @@ class ChainReader:
                 height = self._confirmed + 1
                 if height == block.height:
                     _record_keys(self._found_keys, block)
+                # Fetch the newly confirmed block again, because a reorg may have replaced it.
                 elif (
                     self._confirmation_depth and (reply := (yield from self._fetch(height))).state == PRESENT
                 ):
@@ -234,7 +243,10 @@ class ChainReader:
             audit = yield from self._read_again()
         complete = audit.finds.has(expected_keys)
         if not complete:
+            # Back off in proportion to the time that this pass took.
             self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - started_at)
+            # If the lowest block served is above one seen earlier, or far above the first height, the missing
+            # keys may be in pruned blocks.
             if audit.lowest is not None and audit.lowest > min(
                 *self._sightings, self._first_height + _PRUNED_THRESHOLD
             ):
@@ -264,7 +276,8 @@ class ChainReader:
     def _next_block(self, height: int, distances: Iterable[int]) -> Steps[_Block | None]:
         """Return the first block at or above a height, or None at the end of the chain.
 
-        A slot is empty if it still has no block after a higher block was seen.
+        If the height has no block, probe the heights at these ``distances`` above it. Once one has a block,
+        read upward from ``height`` again: a slot that still has no block is empty.
         """
         reply = yield from self._fetch(height)
         if reply.state == PRESENT:
@@ -288,6 +301,7 @@ class ChainReader:
         """
         for _ in range(_RETRIES):
             reply: Reply = yield height
+            # The error that this node gives for a far-future height means that the block does not exist.
             if (
                 reply.state == ERROR
                 and self._future_block_error

@@ -71,6 +71,7 @@ class CommandTransport:
 
     def look(self, now: float) -> None:
         """Fail queued requests whose deadline has passed."""
+        # A queued request is (request key, command, deadline).
         while self._waiting and self._waiting[0][2] <= now:
             self._done(
                 self._waiting.popleft()[0], now, (UNSENT, ClientFailure("too many programs at a time"))

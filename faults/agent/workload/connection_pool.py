@@ -212,7 +212,7 @@ class Pool:
         self._connect()
 
     def _connect(self) -> None:
-        """Open another connection if one is needed."""
+        """Open another connection for the queued requests, within the limits and unless backing off."""
         if (
             self._connecting >= min(len(self._waiting), _MAX_CONNECTING)
             or len(self._connections) >= self._max_connections
@@ -297,6 +297,8 @@ class Pool:
         waiting = self._waiting
         while waiting and waiting[0][2] <= now:
             self._failed(waiting.popleft()[0], False, self._failure)
+        # Check for timeouts only if some connection is not idle. Use a copy, because a timeout removes its
+        # entry.
         any_busy = len(self._idle) < len(self._connections)
         for connection in self._connections[:] if any_busy else ():
             if connection.connecting:

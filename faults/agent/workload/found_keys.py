@@ -27,6 +27,7 @@ class FoundKeys:
     def record_found(self, key: Key, twice: bool = False) -> None:
         """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
         stream, number = key
+        # A page has one byte for each request number, which is 1 once that key has been found.
         page = self._pages.setdefault((stream, number // _PAGE_SIZE), bytearray(_PAGE_SIZE))
         offset = number % _PAGE_SIZE
         if page[offset] or twice:

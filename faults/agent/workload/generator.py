@@ -99,6 +99,7 @@ class Workload:
         for lookup, field_name in ((self._find_lookup, "finds"), (read_lookup, "reads")):
             for spec in fields.get(field_name) or ():
                 self._controls.append(Control(lookup, spec, self._prefix, self._timeout, report_control))
+        # ``walks`` lists the nodes whose blocks are scanned for the written keys.
         for spec in fields.get("walks") or ():
             self._chain_readers.append(
                 ChainReader(self._loop, self._router, self._create_key_finder(spec), spec, self._timeout)
@@ -136,6 +137,7 @@ class Workload:
             if outcome is DONE and (readers or controls):
                 self._look_up(key, node, self._fanout)
 
+        # ``way`` is the stream's transport.
         if spec.get("register") is None:
             stream.way = self._transports.create(spec, on_response)
         else:
@@ -150,6 +152,7 @@ class Workload:
 
     def relayed(self, keys: Mapping[str, Sequence[int]]) -> None:
         """Look up the keys (writer → stream and number) that were acknowledged on other hosts."""
+        # Skip writers whose requests this host still sends: ``end`` is the first number of another host.
         sending_nodes = {stream.node for stream in self._streams if stream.sent < stream.end}
         for writer, (stream, number) in keys.items():
             if writer not in sending_nodes:
@@ -175,6 +178,7 @@ class Workload:
     def _poll(self) -> None:
         """Expire overdue requests, advance the self-tests, and complete a pending stop or read-back."""
         now = monotonic()
+        # ``way`` is a client's transport, and ``look`` expires its overdue requests.
         for client in self._clients():
             client.way.look(now)
         for control in self._controls[:]:
@@ -182,6 +186,7 @@ class Workload:
             if control.finished:
                 control.way.close()
                 self._controls.remove(control)
+        # A stop completes once every request has an outcome and no read is in flight.
         if (
             self._settled_callbacks
             and all(stream.settled for stream in self._streams)
@@ -196,6 +201,7 @@ class Workload:
     def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
+        # A stream's ``way`` is its transport. For a register workload, it also records the operations.
         by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
         for stream in self._streams:
             if isinstance(stream.way, RegisterClient) and (operations := stream.way.report()):
@@ -252,11 +258,10 @@ class Workload:
     def read_back(
         self, of: Ranges, within: float, asked: Sequence[Mapping[str, Any]], done: Callable[[Any], None]
     ) -> None:
-        """Read back the keys in ``of``, waiting ``within`` seconds, and call ``done`` with each node's
-        result.
+        """Read back the written keys ``of`` (stream → numbers), and call ``done`` with each node's result.
 
-        ``asked`` holds one key lookup per node. If it is empty, the keys are read from blocks. Raises
-        Refused.
+        Missing keys may take ``within`` seconds to appear. ``asked`` holds the settings of one key lookup per
+        node. If it is empty, the chain readers read the keys from blocks instead. Raises Refused.
         """
         if self._poll_read_back is not None:
             raise Refused(f"the read-back of workload {self.name} is already running")
@@ -295,6 +300,7 @@ class Workload:
                 timeout=self._timeout,
                 done=on_result,
             )
+            # Give the read-back its transport, which reports each lookup's outcome to it.
             read_back.way = self._find_lookup.open_transport(spec, read_back.settled)
             read_backs.append(read_back)
             self._found_keys.append(found_keys)

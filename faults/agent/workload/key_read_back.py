@@ -69,6 +69,7 @@ class KeyReadBack:
             return
         self._timer = None
         now = monotonic()
+        # At the deadline, begin the final round, which includes all keys that were missing so far.
         if not self._is_final_round and now >= self._deadline:
             self._is_final_round, self._remaining = True, chain(self._retries, self._remaining)
             self._retries = []
@@ -78,12 +79,13 @@ class KeyReadBack:
                 self._remaining = iter(())
                 break
             self._in_flight += 1
+            # Send it through the transport. A key is (stream, number), and its text ends in nine digits.
             self.way.ask(key, self._key_prefixes[key[0]] + b"%09d" % key[1], now + self._timeout)
         if not self._in_flight:
             self._end_round(now)
 
     def _end_round(self, now: float) -> None:
-        """End a round: finish the search or schedule a retry."""
+        """End a round of lookups: succeed if no key is left, give up on a silent node, or retry later."""
         if not self._round_failed and not self._retries:
             self._finish(True)
         elif now > self._last_response_at + _GIVE_UP_S:
@@ -105,6 +107,7 @@ class KeyReadBack:
         self._failure = reason if kind in (UNKNOWN, UNSENT) else ""
         if not self._failure:
             self._last_response_at = max(self._last_response_at, at)
+        # ACKED and TWICE mean found, and REFUSED not found. A key counts as missing only in the final round.
         if kind in (ACKED, TWICE):
             self._found_keys.record_found(key, twice=kind == TWICE)
         elif kind in (REFUSED, WRONG) and self._is_final_round:

@@ -83,6 +83,7 @@ class KeyFinder:
                 intact.add(key)
                 yield key, True
         yield from ((key, False) for key in mentions if key not in intact)
+        # If a key is mentioned repeatedly, yield it once more for each further transaction that contains it.
         if any(count > 1 for count in mentions.values()):
             for key, copies in self._count_copies(block).items():
                 yield from [(key, key in intact)] * (copies - 1)
@@ -97,6 +98,7 @@ class KeyFinder:
                 expected_hex = binascii.b2a_hex(self._payload(key)) if self._payload else b""
                 yield key, text[match.start() : match.start() + len(expected_hex)].lower() == expected_hex
         if self._base64_string is not None:
+            # Undo the JSON escapes of base64 characters, if the text has any backslash.
             for escaped, plain in _ESCAPED if b"\\" in text else ():
                 text = text.replace(escaped, plain)
             for match in self._base64_string.finditer(text):
@@ -144,7 +146,10 @@ class KeyFinder:
 def _strings(
     value: Any, path: tuple[str, ...], list_path: tuple[str, ...], indexes: tuple[int, ...]
 ) -> Iterator[tuple[str, tuple[str, ...], tuple[int, ...]]]:
-    """Yield each string of a document with the path of its innermost list, and its indexes in all lists."""
+    """Yield each string of a document with the path of its innermost list, and its indexes in all lists.
+
+    Lists nested in a transaction list are not counted, so all strings of a transaction have one position.
+    """
     if isinstance(value, str):
         yield value, list_path, indexes
     elif isinstance(value, dict):

@@ -71,7 +71,10 @@ class Control:
         self._candidates[1:] = [key]
 
     def advance(self, now: float) -> None:
-        """Send the next request if it is due; call this several times a second."""
+        """Send the self-test's next lookup if it is due; call this several times a second.
+
+        Lookups alternate between a written key and a key that was never sent, until the latter has a result.
+        """
         if self._waiting or self.finished or now < self._next_at or not self._candidates:
             return
         key = _NEVER_SENT
@@ -86,6 +89,7 @@ class Control:
         previous_state = self._found_key, self._rejects_unsent, bool(self._failure)
         if key == _NEVER_SENT:
             self._record_unsent_outcome(outcome)
+        # An outcome is (kind, reason). These kinds mean that the written key was found; otherwise back off.
         elif outcome[0] in (ACKED, TWICE):
             self._found_key, self._just_found, self._failure = key, True, ""
         else:
@@ -104,6 +108,7 @@ class Control:
         kind, reason = outcome
         if kind not in (UNKNOWN, UNSENT):
             self._rejects_unsent = kind in (REFUSED, WRONG)
+        # An error counts only if the node has just found a written key, which shows that it is healthy.
         elif kind == UNKNOWN and self._just_found:
             self._errors.append(signature(reason))
             if len(self._errors) == _ROUNDS:

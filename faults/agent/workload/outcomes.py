@@ -125,7 +125,10 @@ class ResponseCondition:
         self.is_about_errors = json_path[:1] in (["error"], ["errors"])
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
-        """Describe the actual value if the condition fails; otherwise return ""."""
+        """Return "" if the condition holds for the parsed response ``answer``, else describe the value.
+
+        ``fill`` substitutes the request's variables in the expected value.
+        """
         actual = value_at(answer, self._json_path)
         value, expected = _as_number(actual), self._value
         if isinstance(expected, str) and "$" in expected:
@@ -133,6 +136,7 @@ class ResponseCondition:
         if self._op in ("==", "!="):
             holds = _OPS[self._op](value, expected)
         else:
+            # Only two numbers or two strings can be ordered.
             operand_types = {
                 float if isinstance(operand, (int, float)) else type(operand) for operand in (value, expected)
             }
@@ -156,6 +160,7 @@ class ResponseClassifier:
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
         document, succeeded = None, status // 100 == 2
+        # Parse the body only if a condition needs it, or if it is small and may hold an error.
         if self._needs_json or (len(body) < _MAX_ERROR_BYTES and (self._rpc or _ERROR_MARKER.search(body))):
             try:
                 document = json.loads(body)
@@ -169,11 +174,13 @@ class ResponseClassifier:
             and (failure := self._failure_in_body(document, succeeded))
         ):
             return failure
+        # For a lookup, only a "not found" status is definite. For a write, any 4xx status except 408 is.
         if not succeeded:
             is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
             reason = f"status {status}"
             kind = REFUSED if is_definite else UNKNOWN
             return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
+        # The configured error fields report a failure unless they are absent, empty or zero.
         for json_path in self._errors:
             if error := _as_number(value_at(document, json_path)):
                 reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _MAX_MESSAGE_LENGTH)}"
@@ -185,7 +192,12 @@ class ResponseClassifier:
         return DONE if self._value is None else self._value.compare(body, fill)
 
     def _failure_in_body(self, document: Mapping[str, Any], succeeded: bool) -> Outcome | None:
-        """Detect common error markers in a response body, unless the ``ok`` conditions cover them."""
+        """Return the failure that common error markers in a JSON response indicate, or None.
+
+        ``succeeded`` means that the HTTP status was 2xx. A JSON-RPC error always counts. Other error fields
+        count unless the ``ok`` condition checks them, and the remaining markers only without such a
+        condition.
+        """
         error = document.get("error") or document.get("errors")
         if self._rpc and document.get("error") is not None:
             return self._classify_error(document["error"])
@@ -214,6 +226,7 @@ class ResponseClassifier:
         reason = f"error {code}: {message}" if code is not None else f"error: {message}"
         if self._is_lookup and isinstance(fields.get("data"), str):
             reason += f": {fields['data']}"
+        # Only "not found" is definite for a lookup, and only an invalid JSON-RPC call for a write.
         is_definite = bool(_NOT_FOUND.search(reason)) if self._is_lookup else code in _INVALID_CALL_CODES
         reason = excerpt(reason, _MAX_MESSAGE_LENGTH)
         return (REFUSED, reason) if is_definite else (UNKNOWN, error_reason(reason))

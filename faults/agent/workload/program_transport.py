@@ -120,6 +120,7 @@ class ProgramTransport:
         ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
         """
         line = b"find %b\n" % key
+        # Only a lookup transport has a function that compares values. Any other sends writes.
         if self._compare is None:
             line = b"send %b %d %b\n" % (key, asked[1], self._random_words.of(*asked))
         self._submit(asked, key, line, until)
@@ -241,8 +242,10 @@ class ProgramTransport:
             _, wire_key = self._deadlines.popleft()
             request_key = self._outstanding.get(wire_key)
             if request_key is not None:
+                # Keep the entry, so that a late response without a key is not matched to a later request.
                 self._outstanding[wire_key] = None
                 self._done(request_key, now, (UNKNOWN, "timeout"))
+        # Bound the memory use by dropping the oldest entries that have timed out.
         while len(self._outstanding) > _MAX_OUTSTANDING and next(iter(self._outstanding.values())) is None:
             del self._outstanding[next(iter(self._outstanding))]
 

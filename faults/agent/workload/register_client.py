@@ -94,14 +94,18 @@ class RegisterClient:
         outcome, value = _OUTCOMES.get(response.outcome[0], UNKNOWN), None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _MAX_VALUE_LENGTH)
+            # Remember only values that this workload writes, for a later compare-and-set to expect.
             if origin(value):  # other text from a node never goes into a request
                 self._last_read[index] = value, response.revision
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
+            # The self-test, a compare-and-set that expects a value that was never written, has a result.
             self._needs_control = False
         start_and_end_us = int(started_at * 1e6), ceil(at * 1e6)
+        # A row is: request number, kind, register, start, end, outcome, and the value read or expected.
         self._finished.append(
             [key[1], call.kind, index, *start_and_end_us, outcome, value or call.expected or None]
         )
+        # A rejected compare-and-set also counts as served.
         self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
 
     def report(self) -> list[list[Any]]:

@@ -61,6 +61,7 @@ class Stream:
 
     def send(self, now: float) -> float:
         """Send the requests that are due, and return the scheduled time of the next one."""
+        # Request n is due at ``first + n * interval``. Numbers from ``end`` on belong to another host.
         node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.way.ask
         number, deadline = self.sent, now + self._timeout
         due = self.first + number * self._interval_s
@@ -82,6 +83,7 @@ class Stream:
         if isinstance(reason, (ClientFailure, ErrorResponse)):
             self._causes.setdefault(reason.cause, []).append(asked[1])
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
+        # There are too many distinct reasons, so keep only the part before the details.
         if reason not in reasons and len(reasons) >= _MAX_REASONS:
             reason = reason.partition(":")[0]
         reasons.setdefault(reason, []).append(asked[1])
@@ -99,6 +101,7 @@ class Stream:
         return {
             "sent": self.sent,
             ACKED: number_ranges.format_ranges([number for number, _ in acked]),
+            # The latency of each acknowledged request, measured from its scheduled time.
             "ms": [round((at - first_at - number * interval_s) * 1000, 1) for number, at in acked],
             **{
                 kind: {

@@ -71,7 +71,7 @@ class Template:
         self._build_format(1)
 
     def _build_format(self, digits: int) -> None:
-        """Build the format string for request numbers with this many digits."""
+        """Build the request's format string, whose Content-Length fits a ``$number`` of ``digits``."""
         base64_length = (self._key_length + 2) // 3 * 4
         value_lengths = {
             "key": self._key_length,
@@ -89,6 +89,7 @@ class Template:
         self._format = _PLACEHOLDER.sub("%b", template).replace(DOLLAR, "$").encode()
         # If $key is the only placeholder, ``request`` has a fast path.
         self._key_only_count = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
+        # The format is valid below this request number; without $number, in effect forever.
         self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
 
     def filled(self, fill: Callable[[str], str]) -> bytes:
@@ -98,7 +99,8 @@ class Template:
         return _CONTENT_LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
 
     def request(self, key: bytes, stream: int, number: int) -> bytes:
-        """Return the serialized request."""
+        """Return the serialized HTTP request for a key, with all placeholders filled in."""
+        # Fast paths for templates whose only placeholder is $key, which occurs this many times.
         if self._key_only_count == 1:
             return self._format % key
         if self._key_only_count:

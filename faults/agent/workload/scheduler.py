@@ -66,6 +66,7 @@ class RequestScheduler:
         now, heap = monotonic(), self._heap
         if not heap:
             return
+        # Each heap entry is (due time, insertion order, sender).
         lag_s = now - min(self._armed_for, heap[0][0])
         for workload, max_lag_s in self._max_lags.items():
             if lag_s > max_lag_s:

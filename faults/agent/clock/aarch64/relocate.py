@@ -80,6 +80,7 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
     trampoline must repeat it. The last two may be empty. Raises Refusal if the function branches back to the
     patched instruction, which would re-enter the stub.
     """
+    # ``_PADS`` maps each landing pad (a BTI or PAC instruction) to the instruction that undoes it, or None.
     first_instruction = _word(image, entry)
     undo_instruction = _PADS.get(first_instruction)
     patch_offset = entry + 4 if first_instruction in _PADS else entry

@@ -60,6 +60,7 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
         prologue = move(image, layout.entry, layout.trampoline)
     except RelocationError:  # mov eax, number; syscall; ret
         code = b"\xb8" + struct.pack("<I", layout.call) + b"\x0f\x05\xc3"
+        # None: a thread inside the overwritten bytes cannot be moved, and must run past them first.
         relocated_offsets: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:
         code, relocated_offsets = prologue.code, dict(prologue.inside)

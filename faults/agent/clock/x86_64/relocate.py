@@ -143,6 +143,7 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
         new_offsets[old_offset] = new_offset = place + len(code)
         encoded = image[old_offset : old_offset + instruction.length]
         target = old_offset + instruction.length + instruction.distance
+        # Adjust a RIP-relative operand, whose 32-bit displacement is at the offset ``field``.
         if instruction.kind == "memory":
             displacement = _signed(encoded, instruction.field, 4) + old_offset - new_offset
             encoded = (

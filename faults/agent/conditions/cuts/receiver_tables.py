@@ -52,7 +52,10 @@ class ReceiverTable(LeasedTable):
         self.held = {}
 
     def fill(self, made: bytes, sets: Sets) -> None:
-        """Commit ``made``, the prepared transaction that installs ``sets``. The table must exist."""
+        """Commit the prepared transaction ``made``, and remember ``sets`` as the table's contents.
+
+        The table must exist.
+        """
         self.replace(made)
         self.held = sets
 
@@ -119,10 +122,10 @@ class ReceiverPartitions:
     def prepare(
         self, wanted: DesiredPartitions, places: Mapping[str, NodeLocation], now: float
     ) -> PreparedSets:
-        """Precompute the sets for ``wanted`` and create the table in each namespace that needs it.
+        """Precompute the nftables sets for the partitions ``wanted``, and create the tables that they need.
 
-        Raises ValueError (indistinguishable nodes, an undeclared port, another run's table), KeyError for a
-        node that is not in ``places``, or OSError.
+        ``places`` holds the nodes' locations. Raises ValueError (indistinguishable nodes, an undeclared port,
+        another run's table), KeyError for a node that is not in ``places``, or OSError.
         """
         self._locations = places
         prepared = PreparedSets(wanted, self._locations_version, wanted_sets(wanted, places))
@@ -150,6 +153,7 @@ class ReceiverPartitions:
         problems = []
         for inode, table in self._tables.items():
             sets = prepared.sets.get(inode, {})
+            # ``held`` is what the table's sets contain now.
             if sets == table.held and not table.damaged:
                 continue
             try:

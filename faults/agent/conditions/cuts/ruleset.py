@@ -83,6 +83,8 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
         ]
     commands.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
     accept, drop = nft.verdict(nft.ACCEPT), nft.verdict(nft.DROP)
+    # In order: accept everything once the lease has expired, accept the spared connection, drop by port,
+    # accept loopback and neighbor discovery, drop by source address.
     rules = [unless_alive()]
     if spare:
         rules.append([*_match_client(*spare), accept])
@@ -123,7 +125,11 @@ def _match_client(client: str, port: int) -> list[bytes]:
 
 
 def _match_set(kind: str, version: str) -> list[bytes]:
-    """Build expressions that match packets of this IP version against the set ``kind``."""
+    """Build nftables expressions that look a packet of this IP version up in the set ``kind``.
+
+    The key of ``any`` is the source address. The keys of ``to`` and ``from`` add the destination address, and
+    the destination or source port respectively.
+    """
     register = nft.REG32_00
     protocol, source_offset, address_size = (
         (nft.NFPROTO_IPV4, 12, 4) if version == "4" else (nft.NFPROTO_IPV6, 8, 16)

@@ -43,7 +43,10 @@ def _add_full_cuts(
     node_addresses: Addresses,
     sets_by_inode: dict[int, dict[str, set[bytes]]],
 ) -> None:
-    """Add the set elements that drop all traffic across the cuts to ``sets_by_inode``."""
+    """Add the set elements that drop all traffic across the cuts to ``sets_by_inode``.
+
+    ``blocks`` are groups of node names, and ``cut`` holds (sender, receiver) pairs of their indices.
+    """
     _reject_same_address(
         blocks, dict.fromkeys(((from_block, to_block) for from_block, to_block in cut), True), node_addresses
     )
@@ -58,9 +61,11 @@ def _add_full_cuts(
         for name in blocks[to_block]:
             location = locations[name]
             other_senders = [locations[sender] for sender in sender_names if sender != name]
+            # A node that is ``away`` has no network namespace now.
             if not other_senders or location.away:
                 continue
             sets = sets_by_inode.setdefault(location.inode, {})
+            # In a node's own namespace, drop by source address. In a shared one, drop only its ports.
             for set_name, elements in (
                 block_addresses
                 if location.own
@@ -87,9 +92,11 @@ def _add_port_cuts(
         senders = [locations[name] for name in desired.port_blocks[from_block]]
         for receiver in (locations[name] for name in desired.port_blocks[to_block]):
             receiver_ports = numbers(receiver.ports, cut_ports)
+            # Skip a receiver that has no network namespace now (``away``).
             for sender in senders if not receiver.away else ():
                 if sender is receiver:
                     continue
+                # Include the sender's link-local (``beside``) and the receiver's secondary addresses.
                 pairs = _address_pairs(
                     (*addresses[sender.name], *sender.beside), (receiver.address, *receiver.others)
                 )
@@ -104,6 +111,7 @@ def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
     An absent node keeps its last addresses, because it may return with them, unless another node now has
     them.
     """
+    # Absent nodes have no network namespace now (``away``), and are not nodes of another host (``PEER``).
     absent = {name for name, location in locations.items() if location.away and location.what.way != PEER}
     taken = {
         address
@@ -125,6 +133,7 @@ def _source_address_elements(
     for sender in senders:
         if not sender.addresses:
             raise ValueError(f"{sender.name} has no address, so it cannot be partitioned from other nodes")
+        # ``beside`` holds the sender's link-local IPv6 addresses.
         for address in (*node_addresses[sender.name], *sender.beside):
             sets.setdefault("any6" if ":" in address else "any4", set()).add(pack_address(address))
     return sets
@@ -189,7 +198,8 @@ def _reject_same_address(
 ) -> None:
     """Raise ValueError if a partition separates, or treats differently, nodes that share an address.
 
-    Equal values in ``cut`` mean that two block pairs are cut in the same way.
+    ``blocks`` are groups of node names, and ``cut`` is keyed by (sender, receiver) pairs of their indices.
+    Equal values in ``cut`` mean that two such pairs are cut in the same way.
     """
     owners: dict[str, list[str]] = {}
     for name, addresses in node_addresses.items():

@@ -109,6 +109,7 @@ class SwitchPartitions:
         Raises KeyError for a node that is not in ``places`` and ValueError for an undeclared port.
         """
         refuse_unknown(wanted, places)
+        # Every change numbers its node groups (blocks) afresh. Wrap around before the numbers run out.
         if self._next_block + len(places) + len(wanted.blocks) > _LAST_BLOCK:
             self._next_block = 1
         contents = {**self._full_cut_elements(wanted, places), **self._port_cut_elements(wanted, places)}
@@ -126,7 +127,11 @@ class SwitchPartitions:
     def _full_cut_elements(
         self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
     ) -> Contents:
-        """Return the elements of the ``block`` map and the ``cut`` set, which drop all traffic of a link."""
+        """Return the elements of the ``block`` map and the ``cut`` set, which drop all traffic of a link.
+
+        A block is a group of nodes. The map gives each sender's address the packet mark of its block, and the
+        set holds each blocked pair of mark and destination address.
+        """
         sender_blocks = sorted({block for block, _ in desired.cut})
         marks = dict(zip(sender_blocks, self._allocate_marks(len(sender_blocks))))
         addresses = {
@@ -148,9 +153,11 @@ class SwitchPartitions:
     def _port_cut_elements(
         self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
     ) -> Contents:
-        """Return the elements of the ``port_block`` map and the ``to`` and ``from`` sets.
+        """Return the nftables elements of port-specific partitions between blocks (groups of nodes).
 
-        Senders of one block share a packet mark only if they declare the same ports.
+        The ``port_block`` map gives each sender's address a packet mark. The ``to`` and ``from`` sets hold
+        the blocked triples of mark, destination address, and destination or source port. Senders of one block
+        share a mark only if they declare the same ports.
         """
         port_groups: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
         for from_block in {from_block for from_block, _, _ in desired.port_cut}:
@@ -193,6 +200,7 @@ class SwitchPartitions:
         except FileNotFoundError:
             self._install(now)
             self._nft.commit_prepared(prepared.batch)
+        # Track the kernel's ruleset generation, so that this commit is not taken for an external change.
         self._generation += 1
         self._installed = prepared
 
@@ -267,7 +275,11 @@ def _pack_port(number: int) -> bytes:
 
 
 def _ruleset() -> list[bytes]:
-    """Build the commands that create the table shown in the module docstring."""
+    """Build the commands that create the local driver's partition table, with empty sets.
+
+    Its rules accept every packet once the lease has expired. Otherwise they mark a packet with its sender's
+    group, and drop it if that mark and its destination (and port, for port partitions) are in a set.
+    """
     # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
     mark_type = (nft.TYPE_MARK, 4)
     port_key_type = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)

@@ -154,9 +154,11 @@ class DnsReconciler:
         table = self._tables.get(name)
         self._report_drops(name)
         try:
+            # Remove the table if the fault has ended or the node has a new network namespace (inode).
             if table and (not hosts or table.inode != node.place.inode):
                 del self._tables[name]
                 table.remove()
+            # The inode is 0 while the node has no namespace.
             if hosts and node.place.inode:
                 if name not in self._tables:
                     self._tables[name] = DnsDropTable(node, self._undo)
@@ -168,6 +170,7 @@ class DnsReconciler:
     def _report_drops(self, name: str) -> None:
         """Emit ``dns_dropped`` once for each set of rules that has affected the node."""
         table = self._tables.get(name)
+        # ``unreported_since`` is when the rules were installed, or None once a drop has been reported.
         with contextlib.suppress(OSError):  # a missing table is reported as drift
             if table and table.unreported_since is not None and table.has_dropped():
                 self._emit("dns_dropped", node=name, **{"from": table.unreported_since})

@@ -58,6 +58,7 @@ def find() -> list[Hierarchy]:
     hierarchies: dict[tuple[int, frozenset[str]], Hierarchy] = {}
     with open("/proc/self/mountinfo") as file:
         for line in file:
+            # Fields 3 and 4 are the root and the mount point. The type follows "-", and the options are last.
             fields = line.split()
             file_system, options = fields[fields.index("-") + 1], fields[-1].split(",")
             mount, root = _unescaped(fields[4]), _unescaped(fields[3])

@@ -101,6 +101,11 @@ class Cgroup:
     """A node's cgroup in one hierarchy. Raises CgroupError if it cannot be created or joined."""
 
     def __init__(self, tree: Hierarchy, owner: str, node: str, pids: Collection[int], note: Note) -> None:
+        """Create a cgroup for a node in the hierarchy ``tree``, and move the processes ``pids`` into it.
+
+        ``owner`` becomes part of its name, and ``note`` writes its undo record. ``home`` is set to the cgroup
+        that most of the processes came from.
+        """
         self.tree = tree
         self.was = {pid: (start_ticks(pid), group) for pid in pids if (group := tree.group_of(pid))}
         """Pid → (start time, original cgroup)."""
@@ -131,7 +136,10 @@ class Cgroup:
         return {"folder": self.folder, "home": self.home, "was": former_cgroups}
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
-        """Move processes in until no new ones appear; return the pids that were found outside."""
+        """Move the processes that ``find_pids`` lists into this cgroup, until no new ones appear.
+
+        Returns the pids that were outside it. ``self.was`` records the start times and original cgroups.
+        """
         moved_pids: list[int] = []
         for _ in range(_PASSES):
             outside = {
@@ -214,6 +222,7 @@ class Cgroup:
     def original_cgroups(self) -> set[str]:
         """Return the processes' original cgroups and all their ancestors."""
         folders: set[str] = set()
+        # ``home`` is the most common original cgroup, and ``was`` maps pid → (start time, original cgroup).
         for folder in {self.home, *(group for _, group in self.was.values())}:
             while folder not in folders and folder.startswith(self.tree.mount):
                 folders.add(folder)
@@ -228,7 +237,9 @@ class Cgroup:
 def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str | None:
     """Move a cgroup's processes back to their original cgroups and remove it.
 
-    Retries for ``patience_s`` seconds. Returns an error message or None.
+    In the undo record, ``folder`` is the cgroup, ``was`` maps pid → (start time, original cgroup), and
+    ``home`` receives all other processes. Retries for ``patience_s`` seconds. Returns an error message or
+    None.
     """
     folder, home = str(record["folder"]), str(record["home"])
     if not os.path.basename(folder).startswith(PREFIX):
@@ -301,6 +312,7 @@ def _owner_has_exited(name: str) -> bool:
 
 def _find_parent(hierarchy: Hierarchy, group: str, pids: set[int]) -> str:
     """Find the nearest cgroup, from ``group`` upward, that can enable controllers for a child."""
+    # In cgroup v2, only the root can do so while it contains processes. The node's ``pids`` will move out.
     while hierarchy.version == 2 and group != hierarchy.mount and set(processes(group)) - pids:
         group = os.path.dirname(group)
     return group

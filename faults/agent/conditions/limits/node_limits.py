@@ -110,6 +110,7 @@ class NodeLimits:
                     self._lift(resource)
             except (CgroupError, OSError) as problem:
                 problems.append(f"{self.name}: {problem}")
+        # Queue for removal the cgroups in hierarchies that no remaining limit needs.
         needed_mounts = {
             hierarchy.mount
             for limited in RESOURCES
@@ -148,6 +149,7 @@ class NodeLimits:
         """Move the node's processes into the cgroups that a resource needs, and set its limit."""
         if not pids() and not self._groups:
             return  # the limits are applied when the node starts
+        # ``ACCOUNT`` (cpuacct) only measures CPU time, so it is optional and need not be enabled.
         for controller in RESOURCES[resource]:
             hierarchy = with_controller(self._hierarchies, controller)
             if hierarchy is None and controller != ACCOUNT:
@@ -223,6 +225,7 @@ class NodeLimits:
                 ),
             ]
         )
+        # The kernel has a minimum quota, so a very small limit needs a longer period.
         period = _PERIOD_US if cores * _PERIOD_US >= _MIN_QUOTA_US else _LONG_PERIOD_US
         quota = max(_MIN_QUOTA_US, int(cores * period))
         if group.tree.version == 2:
@@ -254,6 +257,7 @@ class NodeLimits:
             return  # cgroup v1 rejects a limit below the current usage
         is_v2 = group.tree.version == 2
         limit_file, swap_file = _MEMORY_FILES[group.tree.version]
+        # Never exceed the limit of a cgroup that the processes came from.
         size = min(
             [
                 size,
@@ -264,6 +268,7 @@ class NodeLimits:
                 ),
             ]
         )
+        # Forget processes that have exited. Each key is (pid, start time).
         self._memory_at_join = {
             process: used_bytes
             for process, used_bytes in self._memory_at_join.items()
@@ -277,6 +282,7 @@ class NodeLimits:
             with contextlib.suppress(CgroupError):
                 group.put(swap_file, remaining_limit)
         values = {limit_file: remaining_limit}
+        # Forbid swapping: v2 limits swap alone, and v1 the sum of memory and swap.
         if group.get(swap_file):
             values[swap_file] = "0" if is_v2 else remaining_limit
         self._write("memory", group, values)
@@ -321,6 +327,7 @@ class NodeLimits:
                 outside = [
                     member for member in members if group.tree.group_of(member) not in (None, group.folder)
                 ]
+                # A known process outside the cgroup was moved out externally. Any other is new.
                 self._misplaced_pids += [
                     member for member in outside if (member, start_ticks(member)) in known
                 ]
@@ -369,6 +376,7 @@ class NodeLimits:
                 disk_throttle.set_bandwidth(group, device, None)
             if write_through_record and self._data_folder:
                 disk_throttle.write_through(self._data_folder, False)
+                # The record number is -1 if the remount has no undo record.
                 self._undo.done(max(write_through_record, 0))
         elif group:
             for file, value in _NO_LIMIT[group.tree.version, resource].items():

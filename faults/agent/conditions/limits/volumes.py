@@ -34,6 +34,11 @@ class Volume:
     """A mounted data folder. ``on`` is ``ext4`` (on a loop device) if ``slow``, otherwise ``tmpfs``."""
 
     def __init__(self, name: str, folder: str, size: int, slow: bool) -> None:
+        """Mount a new file system of ``size`` bytes over ``folder``, and copy the folder's contents into it.
+
+        With ``slow``, it is ext4 on a loop device, with a synced canary file for verifying power losses.
+        Otherwise it is a tmpfs.
+        """
         self.folder = folder
         self.size = size
         self.on = "ext4" if slow else "tmpfs"
@@ -71,7 +76,10 @@ class Volume:
         return f"/proc/self/fd/{self._hidden_folder_fd}"
 
     def keep(self) -> None:
-        """Replace the hidden folder's contents with those of the volume. Raises OSError."""
+        """Copy the volume's contents to the folder beneath its mount, replacing that folder's contents.
+
+        This preserves the node's data after the volume is gone. Raises OSError.
+        """
         if os.stat(self.folder).st_dev == os.stat(self._hidden_folder_fd).st_dev:
             raise OSError(errno.ENODEV, "the volume is not mounted")
         wipe(f"{self.beneath}/.")

@@ -99,9 +99,15 @@ class WriteProbe:
 
 
 def _choose_sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:
-    """Return the untimed bytes, the timed bytes, and the reason if ``speed`` cannot be measured."""
+    """Size a test write that verifies a disk limit of ``speed`` bytes/s, given ``free`` bytes of space.
+
+    Returns the bytes to write first without timing (they use up the throttle's burst allowance), the bytes to
+    time, and the reason if the speed cannot be measured. Without timed bytes, the write only checks that the
+    disk is writable.
+    """
     if speed is None:
         return _WRITE_CHECK_BYTES, 0, None
+    # One second's worth of data, within fixed bounds.
     size = max(min(speed, MOST), 3 * _BLOCK)
     if speed > FASTEST:
         return _WRITE_CHECK_BYTES, 0, f"a disk speed above {FASTEST >> 20} MiB/s is not measured"

@@ -110,7 +110,12 @@ class Rules:
             self._rules = self._nft.rules(TABLE, family=self._hook.family)
 
     def _set_elements(self, layout: Layout, per_packet: frozenset[int]) -> Sets:
-        """Encode a layout as the elements of each nftables set, with newly allocated group numbers."""
+        """Encode a layout as the elements of each nftables set, with newly allocated group numbers.
+
+        The group map takes a source address to its group, and the class map takes a source and a destination
+        to a traffic class. With the delay engine, a further set lists the classes in ``per_packet``, for
+        which it needs whole packets.
+        """
         group_count = max(layout.groups.values(), default=0) + 1
         if self._next_group + group_count > _LAST_GROUP:
             self._next_group = 1
@@ -303,7 +308,10 @@ class Rules:
         return commands
 
     def _queue_commands(self) -> list[bytes]:
-        """Build the chain that sends a classified packet to the WHOLE or the BULK queue."""
+        """Build the chain that sends a classified packet to the WHOLE or the BULK queue.
+
+        These are the delay engine's NFQUEUE queues: WHOLE copies entire packets to it, and BULK only headers.
+        """
         family, native, register = self._hook.family, self._hook.queue == "native", nft.REG32_00
         return [
             nft.new_set(TABLE, *_NEEDS_WHOLE, (nft.TYPE_MARK, 4), family=family),

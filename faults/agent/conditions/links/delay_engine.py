@@ -138,6 +138,7 @@ class PacketEngine:
         self, namespace: Namespace, queue: Queue, packet: Packet, model: PacketModel
     ) -> None:
         """Schedule a packet whose class has only delay, jitter or a rate limit."""
+        # Only a rate limit (``timed``) needs the link's addresses. The result is None if the link is full.
         due = model.due(now(), _link_addresses(packet.data) if model.timed else b"", packet.size)
         if due is None:
             namespace.verdicts[queue].append(queue.drop(packet))
@@ -145,7 +146,11 @@ class PacketEngine:
             self._schedule(due, namespace, queue, queue.accept(packet))
 
     def _impair_copies(self, namespace: Namespace, queue: Queue, packet: Packet, model: PacketModel) -> None:
-        """Impair each copy of a packet independently. The first survivor is the queued original."""
+        """Apply loss, duplication, delay and corruption to a packet, independently for each copy.
+
+        The first surviving copy is released as the original, which the kernel still holds. A second one is
+        sent as a new packet. If none survives, the original is dropped.
+        """
         original_scheduled = False
         for _ in range(model.copies()):
             due = model.due(now(), _link_addresses(packet.data), packet.size)
@@ -236,6 +241,7 @@ class PacketEngine:
         namespace = self._namespaces.get(key)
         if namespace is None:
             return
+        # Each entry is (release time, sequence number, namespace, queue, verdict). Duplicates have no queue.
         for _, _, owner, packet_queue, verdict in sorted(self._scheduled):
             if owner is namespace and packet_queue is not None:
                 namespace.verdicts[packet_queue].append(verdict)

@@ -119,7 +119,9 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
     """Compute the packet classification maps for the namespace that routes between all local nodes.
 
     ``number`` returns a key's class number. With ``by_source``, each source of a rate-limited link gets its
-    own class, so that links do not share bandwidth.
+    own class, so that links do not share bandwidth. ``links.shaped`` holds (sender block, receiver block,
+    impairment), where a block is a group of nodes. A key is an impairment and the node that its class is
+    reserved for, if any.
     """
     groups: dict[bytes, int] = {}
     classes: dict[tuple[int | bytes, bytes], int] = {}
@@ -145,17 +147,20 @@ def lay_out_of(
 ) -> Layout:
     """Compute the classification maps for packets that the nodes ``own`` send (if ``sending``) or receive.
 
-    When sending, each destination of a rate-limited link gets its own class.
+    When sending, each destination of a rate-limited link gets its own class. ``number`` returns the class
+    number for an impairment and the node that the class is reserved for, if any.
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
     for from_block, to_block, condition in links.shaped:
         sources, targets = links.blocks[from_block], links.blocks[to_block]
+        # Restrict the local end of the link to ``own``: the sources when sending, otherwise the targets.
         for source in [name for name in sources if name in own] if sending else sources:
             for target in targets if sending else [name for name in targets if name in own]:
                 if source == target:
                     continue
                 class_number = number((condition, target if sending and condition.rate_bit_s else ""))
                 for from_address in addresses(source):
+                    # Packed addresses of equal length have the same IP version.
                     classes.update(
                         {
                             (from_address, to_address): class_number
@@ -202,6 +207,7 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
     netems_by_block: dict[int, list[tuple[Impairment, int]]] = {}
     for from_block, to_block, condition in links.shaped:
         interface_block, peer_block = (to_block, from_block) if by_source else (from_block, to_block)
+        # A rate limit has one class, and so one netem, for each peer.
         class_count = len(links.blocks[peer_block]) if condition.rate_bit_s else 1
         if any(condition[:6]):  # any impairment except the rate needs a netem
             netems_by_block.setdefault(interface_block, []).append((condition, class_count))

@@ -85,12 +85,11 @@ class AttachedInterfaces:
 
 
 def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) -> NetfilterHook:
-    """Choose the netfilter hook for the classification table.
+    """Choose the netfilter hook for the table that assigns packets to traffic classes.
 
-    A switch uses forward, after the partition rules. A node's namespace uses postrouting for netem and
-    prerouting for NFQUEUE.
-
-    ``ground`` provides the interfaces, and ``note`` is the table's ownership comment.
+    If one namespace routes all nodes' traffic (``ground.central``), it is forward, after the partition rules.
+    A node's own namespace uses postrouting for netem and prerouting for NFQUEUE. ``queue`` is the kind of
+    NFQUEUE rule, and ``note`` the table's ownership comment.
     """
     if ground.central:
         return NetfilterHook(ground.family, nft.HOOK_FORWARD, 1, queue, True, note)

@@ -37,6 +37,7 @@ class ShapingSupport(NamedTuple):
     @property
     def mechanism(self) -> str:
         """The selected mechanism: NETEM, NFQUEUE or NOTHING."""
+        # Each field holds its probe's error, so an empty one means that the feature works.
         if not self.netem and not self.htb:
             return NETEM
         return NOTHING if self.nfqueue else NFQUEUE

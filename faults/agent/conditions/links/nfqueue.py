@@ -104,6 +104,7 @@ class Queue:
 
     def accept_changed(self, packet: Packet, data: bytes) -> bytes:
         """Build an accept verdict that replaces the packet's contents with ``data``."""
+        # Attribute 2 is NFQA_VERDICT_HDR. The zero mark below clears the packet's traffic class.
         verdict_header = attr(2, struct.pack(">II", ACCEPT, packet.id))
         return _message(
             self.number,

@@ -128,12 +128,14 @@ class LinksReconciler:
                 f"at most {_MAX_RATE_LIMITED_NODES} nodes on this host can have their own bandwidth limit, "
                 f"not {rate_limited_count}"
             )
+        # Without a central routing namespace, each node needs its own namespace and addresses.
         if not self._interfaces.central:
             locations = {name: self._location_of(name) for name in links.names}
             reject_indistinguishable(
                 {node: location.inode for node, location in locations.items()},
                 {node: location.addresses for node, location in locations.items()},
             )
+        # Some kernels allow no other netem on an interface that has a duplicating one.
         if self._uses_netem and not self._support.mixes:
             reject_mixed_duplication(links, by_source=self._interfaces.central)
         for name in self._shaping_nodes(links):
@@ -166,7 +168,10 @@ class LinksReconciler:
     # --- applying a change
 
     def hold(self, wanted: Any, prepared: Links, since: float, done: Done) -> None:
-        """Apply the impairments; see ``Reconciler.hold``."""
+        """Start applying the link impairments ``prepared``, and pass any errors to ``done`` when finished.
+
+        If the delay engine is needed but has exited, it is restarted first.
+        """
         self._links = prepared
         self._update_errors = []
         if self._engine and self._engine.ended and prepared.shaped:
@@ -230,6 +235,7 @@ class LinksReconciler:
                     classes_by_interface = (
                         self._classes_by_interface(shaped, classes) if shaped.trees is not None else {}
                     )
+                    # Write the undo record before changing the namespace.
                     shaped.note(classes_by_interface)
                     yield from shaped.add_classes(classes_by_interface)
                 shaped.commit(layout, classes, now())
@@ -238,6 +244,7 @@ class LinksReconciler:
             yield
         for key, number in previous_numbers.items():
             if key not in self._class_numbers:
+                # key[0] is the class's impairment, which bounds how long a packet can stay queued.
                 self._draining[number] = now() + key[0].longest_s + _SETTLE_S
         self._release_idle()
         self._finished.append((done, problems))
@@ -254,7 +261,11 @@ class LinksReconciler:
     def _lay_out(
         self, previous_numbers: Mapping[Key, int], problems: list[str]
     ) -> list[tuple[ShapedNamespace, Layout]]:
-        """Assign class numbers and compute the layout of each namespace that is or will be shaped."""
+        """Assign class numbers and compute the layout of each namespace that is or will be shaped.
+
+        A layout maps packets' addresses to traffic classes. It is empty for a namespace that is no longer
+        shaped. Errors are appended to ``problems``.
+        """
         class_number_of = partial(self._class_number, previous_numbers)
         names_by_inode: dict[int, list[str]] = {}
         for name in self._shaping_nodes(self._links):
@@ -325,6 +336,7 @@ class LinksReconciler:
         used = {*previous_numbers.values(), *self._class_numbers.values(), *self._draining}
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
             self._release_idle(float("inf"))
+            # Keep only the numbers of the previous and the current classes.
             used -= used - {*previous_numbers.values(), *self._class_numbers.values()}
         while self._next_class in used:
             self._next_class = self._next_class % LAST_CLASS + 1
@@ -373,7 +385,10 @@ class LinksReconciler:
         return "" if self._interfaces.central else f" of {', '.join(shaped.names)}"
 
     def _release_idle(self, before: float | None = None) -> None:
-        """Delete drained classes, clean up idle namespaces, and set a timer for the remaining classes."""
+        """Delete the replaced traffic classes whose queues have drained by ``before`` (default: now).
+
+        Once none is draining, clean up the idle namespaces. Otherwise set a timer for the next class.
+        """
         until = now() if before is None else before
         expired = {class_number for class_number, drained_at in self._draining.items() if drained_at <= until}
         for number in expired:
@@ -413,6 +428,7 @@ class LinksReconciler:
 
     def follow_peers(self) -> None:
         """Rebuild the packet classification after an address change."""
+        # With a central routing namespace (the local driver), addresses never change.
         if not self._namespaces or self._interfaces.central:
             return
         occupied_inodes = {node.place.inode for node in self._nodes.values()}

@@ -59,6 +59,7 @@ class SyscallReconciler:
         if name not in self._nodes.all:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
+        # Both kinds of rule need a node that the agent started, not a discovered one (``place.found``).
         if raw.get("call") == "log":
             if node.place.found or not (node.spec.log and raw.get("text") and raw["do"] in _CRASHES):
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
@@ -85,6 +86,7 @@ class SyscallReconciler:
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Replace the rules, and release the calls that ended rules were holding."""
         previous = self._match_counts
+        # Rules that stay active keep their counts. Crash points sort before fsync faults (``_EFFECTS``).
         self._match_counts = {
             name: {
                 active_rule: previous.get(name, {}).get(active_rule, 0)
@@ -96,6 +98,7 @@ class SyscallReconciler:
         for call, (name, rule) in list(self._held_calls.items()):
             if rule not in self._match_counts.get(name, ()):
                 self._release(call)
+        # Report how many calls or log lines each ended rule has matched.
         for name, counts in previous.items():
             for rule in counts.keys() - self._match_counts.get(name, {}).keys():
                 if rule.do == "pause":
@@ -144,6 +147,7 @@ class SyscallReconciler:
         node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
             text = rule.text.encode(errors="replace")
+            # An ``unwanted`` node is down or already being terminated.
             if rule.call == "log" and counts[rule] < rule.nth and not node.unwanted and text in lines:
                 counts[rule] += sum(text in line for line in lines.split(b"\n"))
                 if counts[rule] >= rule.nth:
@@ -151,13 +155,16 @@ class SyscallReconciler:
 
     def _on_call(self, name: str, call: Call) -> None:
         """Count an intercepted call against the node's rules, then crash, impair or allow it."""
+        # The caller is being killed at a crash point, so its calls must stay blocked.
         if call.listener in self._crashed_listeners:
             return
         node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
+            # Track files that are opened for synchronous writes, which bypass an fsync fault.
             if (watch := self._bypasses.get((name, rule))) and call.name.startswith("open"):
                 watch.add(call.paths())
             file = _matching_file(node, rule, call)
+            # Crash points ignore a node that is down or already being terminated (``unwanted``).
             if file is None or (rule.do in _CRASHES and node.unwanted):
                 continue
             counts[rule] += 1
@@ -169,6 +176,7 @@ class SyscallReconciler:
                 self._crashed_listeners.add(call.listener)
                 self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
                 return
+            # An fsync fault delays, stalls or fails every matching call from the nth on.
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
                 self._bypasses[name, rule].affected.add(file)
                 self._impair(name, rule, call, file)
