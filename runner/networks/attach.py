@@ -51,6 +51,7 @@ class AttachDriver(FoundDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, which stops and starts units and containers without ``run``."""
         described = super()._described(node)
+        # Only a node that is neither a systemd unit nor a container keeps its own start command.
         if described["find"].keys().isdisjoint(("unit", "container")):
             return described
         return {key: value for key, value in described.items() if key not in ("run", "env", "cwd")}

@@ -25,7 +25,7 @@ class LinksError(ValueError):
 
 
 def baseline_rules(links: Sequence[Links], nodes: Sequence[NodeInfo]) -> tuple[LinkRule, ...]:
-    """Return the rules for all items.
+    """Convert the network's ``links`` setting to the link rules that apply even without faults.
 
     Raises LinksError if a selector matches no node or a node's zone is not in the region set.
     """

@@ -144,6 +144,7 @@ def listed_nodes(
     try:
         return choose(selector)
     except ChoiceError:
+        # An empty selection is no error if ``but`` excludes every node that would otherwise be selected.
         if selector.but and set(choose(selector.model_copy(update={"but": None}))) <= set(
             choose(Targets(of=selector.but))
         ):

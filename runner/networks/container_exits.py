@@ -66,6 +66,7 @@ class ExitAudit:
         kind = event["event"]
         if kind == "exited" and event["pid"] is not None:
             self._record_exit(node, is_expected=bool(event.get("expected")))
+        # The agent kills a node's new instances until the node is due to run again (``awaited``).
         elif kind == "replace":
             self._kept_down.add(node)
         elif kind in ("awaited", "started"):
@@ -80,6 +81,8 @@ class ExitAudit:
         """Queue an exit that the agent reported, unless the runtime has already reported it."""
         self._running_since.pop(node, None)
         report: _Report = "crash"
+        # An expected exit is a fault's doing. A ``repeat`` is the kill of an instance that the restart policy
+        # started during the same fault.
         if is_expected:
             report = "repeat" if node in self._stopped else "fault"
             self._stopped.add(node)
@@ -104,6 +107,10 @@ class ExitAudit:
         """Compare the runtime's record of an exit with the agent's; emit ``crashed`` if it is unexplained.
 
         This may block, so do not call it in a link's thread.
+
+        The agent's report is ``crash``, ``fault`` (a fault stopped the node), ``repeat`` (it killed a
+        restarted instance during that fault), or None. ``certain`` is false if a fault could also explain the
+        exit.
         """
         report, is_reachable = self._pop_agent_report(node), True
         if report is None:
@@ -119,6 +126,7 @@ class ExitAudit:
             return
         elif ended.is_oom:
             self._emit_crash(node, ended.code, certain=True)
+        # SIGKILL or SIGTERM may come from a fault. An unreachable agent may still report that later.
         elif ended.code in SIGNALLED:
             if report is None and not is_reachable:
                 with self._lock:

@@ -93,7 +93,10 @@ class FoundDriver(abc.ABC):
         """Return the ``{method: value}`` by which the agent locates a node. Raises UnknownVariable."""
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterable[fingerprints.NodeProgram]:
-        """Return the programs or images of the nodes; ``reply`` is where each node is."""
+        """Return the fingerprints of the nodes' programs or images; this default has none.
+
+        ``reply`` maps each node to the location that its agent reported.
+        """
         return ()
 
     # -- the contract
@@ -137,6 +140,7 @@ class FoundDriver(abc.ABC):
         )
         ports = {node.name: group_of(self.network, node.name).ports for node in self.nodes}
         self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
+        # Report each running node's location with a ``place`` event.
         for node in (node for node in self.nodes if not group_of(self.network, node.name).waits):
             location = {"event": "place", "node": node.name, **locations[node.name]}
             track_log_and_forward({**location, "why": "found", "at": time.monotonic(), "host": node.host})
@@ -159,7 +163,11 @@ class FoundDriver(abc.ABC):
         return
 
     def close(self) -> list[str]:
-        """Heal and disconnect. For an unreachable agent, check its undo records instead."""
+        """Heal, disconnect, and describe the faults that could not be undone.
+
+        The agents heal in response to ``bye``. For an unreachable agent, its undo records are applied
+        instead.
+        """
         transports, self._reached = self._reached, {}
         if not transports:
             return []

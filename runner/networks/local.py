@@ -263,6 +263,7 @@ class LocalDriver:
             except command_variables.UnknownVariable:
                 if not early:
                     raise
+        # Lists that differ by node are expanded only on use. Groups without such lists are skipped.
         variables: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
             for name in (
@@ -281,6 +282,7 @@ class LocalDriver:
     def _described(self, node: NodeInfo, argv: Sequence[str]) -> dict[str, Any]:
         """Describe a node for the agent. ``argv`` is its command, or empty while it is not yet known."""
         group = group_of(self.network, node.name)
+        # Variables can be expanded only once the agent has assigned the nodes' addresses.
         env: dict[str, str] = {}
         if node.address:
             all_nodes = self._variables()
@@ -302,6 +304,7 @@ class LocalDriver:
             "config": self._devnet_config(node, group) if group.use == "devnet" and node.address else {},
             "disk": self._disk_spec(node.name),
             "intercept": node.name in self.network.intercepted,
+            # The snapshot of the data directory after set-up, which a wipe restores.
             "kept": self._setup_runner.kept.get(node.name) if argv else None,
             "version": group.version,
             "versions": self._version_overrides(node, group)

@@ -72,7 +72,10 @@ class SetupRunner:
                 self._run_step(step, self._targets(step), meanwhile)
 
     def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
-        """Snapshot the data directories, because rerunning set-up could generate different keys."""
+        """Copy each node's data directory after set-up, so that a wipe can restore it.
+
+        Running set-up again instead could generate different keys. ``kept`` records each copy's path.
+        """
         data, snapshots = self._run / "data", self._run / SNAPSHOT_DIRECTORY
         with_data = [name for name in self._saved if any((data / name).iterdir())]
         with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
@@ -145,6 +148,7 @@ class SetupRunner:
             try:
                 reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
+                # Only a failure at the deadline is treated as a timeout; other errors pass through.
                 if getattr(error, "kind", "failed") != "failed" or time.monotonic() < deadline - PAUSE_S:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.

@@ -76,6 +76,7 @@ class SshDriver(AttachDriver):
         """Check that each host accepts the login and can run an agent; see ``drivers.examine``."""
         yield replace(SshDriver.installed(), needed=True)
         for entry in place.get("inventory", ()):
+            # Healing an unused state directory tests the login and the agent. ``left`` then holds any error.
             argv = command(
                 Host(**entry),
                 place,
@@ -126,6 +127,7 @@ class SshDriver(AttachDriver):
                 hosts=self._used_hosts(),
             ).save()
         if self.link.several:
+            # Nodes without a declared or public address may have a public address that is not known.
             self.link.unlisted = frozenset(
                 name
                 for name, addresses in self.link.known_addresses().items()
@@ -236,8 +238,13 @@ def heal_recorded(
 def _heal_hosts(
     hosts: Sequence[tuple[Host, str]], settings: Mapping[str, Any], within: Path | None = None
 ) -> Iterator[tuple[str, state_directories.HealResult]]:
+    """Heal the hosts over SSH, in parallel; yield each ``host:directory`` with its result.
+
+    ``hosts`` pairs each host with the name of its state directory. ``within`` limits healing to the runs in
+    that folder.
+    """
+
     def heal(host: Host, key: str) -> tuple[str, state_directories.HealResult]:
-        """Heal the hosts in parallel; yield each ``host:directory`` with its result."""
         state = f"{deployment.STATE}/{key}"
         argv = command(
             host, settings, deployment.bootstrap_command(state_directories.heal_arguments(state, within))

@@ -110,6 +110,7 @@ def neighbours(topology: Topology, nodes: Sequence[NodeInfo], seed: int) -> Mapp
         graph.add_edges_from(
             (index[node], index[peer]) for node, peers in topology.edges.items() for peer in peers
         )
+    # Unless both ends dial, a node gets only the neighbours that precede it.
     return {
         name: [
             names[peer_position]

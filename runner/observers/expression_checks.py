@@ -34,13 +34,18 @@ def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[
 
 
 def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -> Iterator[str]:
-    """Yield the defects of one JSON path. ``operand`` means that it is part of an arithmetic expression."""
+    """Yield the defects of one JSON path, which is either dotted or JMESPath.
+
+    ``operand`` means that it is part of an arithmetic expression. For a derived fact, ``facts`` lists the
+    names that the path may read; otherwise it is None.
+    """
     hint = f"; {_SPACING}" if re.search(r"[-+*/%]", path) else ""
     try:
         tree = check(path)
     except InvalidJsonPath as error:
         yield f"{error}{hint}"
         return
+    # A dotted path has no syntax tree.
     if tree is None and (not path or _MISPLACED_OPERATOR.search(path)):
         yield f"'{path}' is incomplete; {_SPACING}"
         return
@@ -69,9 +74,11 @@ def _required_fields(node: Any) -> Iterator[str]:
     """Yield the top-level fields that an expression needs; a field with a default is optional."""
     if node["type"] == "field":
         yield node["value"]
+    # In ``a || b``, only the default ``b`` is required.
     elif node["type"] == "or_expression":
         yield from _required_fields(node["children"][1])
     elif node["type"] != "expref" and node.get("value") != "not_null":
+        # In a nested expression such as ``a.b``, only the first child reads the top level.
         for child in _children(node)[: 1 if node["type"] in _NESTING else None]:
             yield from _required_fields(child)
 

@@ -67,6 +67,7 @@ def _parameter_value(name: str, facts: Mapping[str, Any]) -> Any:
 
 def _parameter_text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
     """Format the fact that a reference names: in hex after ``0x``, URL-encoded in a path."""
+    # match[1] is the optional ``0x`` prefix, and match[2] the name in ``$fact.NAME``.
     name, value = match[2], _parameter_value(match[2], facts)
     if match[1] and type(value) is int:
         return hex(value)

@@ -30,7 +30,10 @@ AGE = "_age"
 
 
 def points_of(facts: Mapping[str, Any]) -> frozenset[str]:
-    """Return the facts of a mapping that are points (height and hash)."""
+    """Return the names of the facts that are defined as points (a block's height and hash).
+
+    A point is defined as a pair of paths, or as a list of points with ``each``.
+    """
     return frozenset(
         name
         for name, definition in facts.items()
@@ -44,7 +47,7 @@ def is_optional(written: Any) -> bool:
 
 
 def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
-    """Yield every JSON path in a mapping."""
+    """Yield every JSON path in these fact definitions (fact name → definition)."""
     for definition in facts.values():
         parts = definition.values() if isinstance(definition, Mapping) else (definition,)
         for part in parts:
@@ -60,7 +63,8 @@ def inputs_of(written: Any, fields: Iterable[str]) -> list[str]:
 def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> Reading:
     """Extract facts from a document, omitting those that are missing, null or unreadable.
 
-    ``asked`` is the queried height.
+    ``facts`` maps names to definitions, and ``asked`` is the queried height. The reading's ``why`` has the
+    first problem.
     """
     extracted = _ExtractedFacts()
     for name, definition in facts.items():
@@ -68,6 +72,7 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
             _extract(extracted, name, definition, document, asked)
         except InvalidValue as error:
             extracted.why = extracted.why or f"{name} {error}"
+    # Explain a response that gave nothing at all: no fact, error, clock time or start of an age.
     if (
         facts
         and not extracted.facts
@@ -102,7 +107,12 @@ class _ExtractedFacts:
 
 
 def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
-    """Extract one fact into ``extracted``, by the form of its definition (see the module docstring)."""
+    """Extract the fact ``name`` from a document into ``extracted``. Raises InvalidValue.
+
+    Its definition ``spec`` is one of: ``[height path, hash path]``, a point (a block); ``{each, point}``, a
+    list of points, of which the highest is the value; ``{set: path}``; ``{not: path}``, a negated boolean; or
+    a plain JSON path. ``height`` is the queried height.
+    """
     if isinstance(spec, list | tuple):
         point = _extract_point(document, spec, height)
         if point is not None:
@@ -152,7 +162,11 @@ def _extract_point(document: Any, paths: Any, height: int | None) -> list[Any] |
 
 
 def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
-    """Store a plain fact's value. Peer lists, the node's clock and ages are converted specially."""
+    """Store the value of a fact that is defined by a plain JSON path.
+
+    Peer lists are encoded as text. A timestamp for ``clock_error`` is stored as the node's clock
+    (``wall_s``), and one for an ``…_age`` fact as the time from which the age counts (``since``).
+    """
     if value is None:
         return
     if peer_lists.is_peer_fact(name):

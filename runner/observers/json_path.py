@@ -39,6 +39,8 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
     """Return the value at the JSON path ``place``, or None if it is missing or unknown.
 
     ``asked`` is the queried height. For ``partial``, see ``three_valued_jmespath.evaluate``.
+
+    The path is tried as a dotted path, then as arithmetic over paths, and then as JMESPath.
     """
     if place == ".":
         return document.whole if isinstance(document, KeyValueLines) else document

@@ -21,6 +21,7 @@ _MIN_SIMILARITY = 0.55
 def explain_missing(document: Any, name: str, definition: Any, height: int | None = None) -> tuple[str, str]:
     """Return why a fact is missing from a JSON document, and the nearest path or an empty string."""
     paths = list(facts.json_paths({name: definition}))
+    # Peer lists, sets and lists of points need a collection; other facts need a single value.
     wants_list = name.startswith(PREFIX) or (isinstance(definition, Mapping) and "not" not in definition)
     if isinstance(definition, Mapping) and "each" in definition:
         items = find(document, definition["each"], height)
@@ -59,6 +60,7 @@ def _similarity(expected: str, path: str) -> float:
     """Score two paths from 0 to 1: three quarters by their last segments, one by their whole text."""
     normalized = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (expected, path)]
     short, long = sorted((text.rpartition(".")[2] for text in normalized), key=len)
+    # A segment of four or more characters that is part of the other one scores at least 0.8.
     last_segment_score = max(
         SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0
     )

@@ -36,6 +36,8 @@ class InvalidSelector(ValueError):
 
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
+    # In ``absent(SELECTOR)``, only the inner selector is parsed. Its groups are the metric name, the text in
+    # braces, and the label after a dot.
     absent = _ABSENT.fullmatch(text)
     match = _SERIES.fullmatch((absent[1] if absent else text).strip())
     series = None if match is None else _parse_series(match[1], match[2])
@@ -102,7 +104,10 @@ class _Scrape:
         ]
 
     def lacks(self, name: str, chosen: Labels) -> bool | None:
-        """Determine whether no series matches; None if the response is no evidence of that."""
+        """Return whether no series has this name and the labels ``chosen``, or None if that is unknown.
+
+        Absence is known only from a well-formed response that has ``# TYPE`` lines or numeric samples.
+        """
         if self._family_matches(name, chosen):
             return False
         has_samples = any(
@@ -115,6 +120,7 @@ class _Scrape:
 
         A series that one of the query's ``selectors`` spells out is known to their author, so it is excluded.
         """
+        # The metric exists, so look for a series with similar labels.
         if series := self._family_matches(name, {}):
             specific_selectors = (selector for selector in selectors if selector[1].keys() >= chosen.keys())
             selected = [
@@ -126,6 +132,7 @@ class _Scrape:
                 if candidate not in selected and labels_resemble(chosen, candidate[0])
             )
             return next((name + _format_labels([candidate]) for candidate in near_misses), "")
+        # The metric has no series. Unless a ``# TYPE`` line declares it, look for a similar name.
         name, family = _legacy_name(name), family_of(_legacy_name(name))
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
             return ""
@@ -182,6 +189,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, {}, reading.wall_s, reading.since, problem or reading.why)
 
+    # The agent returns only the lines that begin with one of these prefixes.
     keep = {_legacy_name(name) for name in names}
     if absences:  # every line that could hide the series, and the evidence that these are metrics
         keep |= {

@@ -117,6 +117,7 @@ class _Interpreter(TreeInterpreter):
         right = self.visit(second, value)
         if left is not None or right is True:
             return right
+        # The left side is unknown. A literal false is an explicit default; a computed one decides nothing.
         if right is False:
             return False if second["type"] == "literal" else None
         return None if _is_condition(first) else right

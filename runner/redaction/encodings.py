@@ -49,6 +49,7 @@ def _decode_escape(match: re.Match[str]) -> str:
         return " "
     if kind in ("percent", "byte"):
         data = bytes.fromhex(match[0][-2:])
+    # A UTF-16 surrogate pair: two Unicode escapes that form one character.
     elif kind == "low":
         data = bytes.fromhex(match["high"] + match["low"]).decode("utf-16-be").encode()
     else:

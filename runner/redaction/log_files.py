@@ -18,11 +18,13 @@ Shifts = list[tuple[int, int]]
 
 
 def redact_logs(folder: Path) -> dict[str, Shifts]:
-    """Rewrite each log that contains a credential, and return its shifts by path.
+    """Rewrite each log below ``folder`` that contains a credential, with the credential masked.
 
-    A log that cannot be rewritten is deleted instead.
+    Return, for each rewritten log, how the byte offsets of its lines have shifted. A log that cannot be
+    rewritten is deleted instead.
     """
     shifts = {}
+    # If no credential is registered, no file is read.
     for path in sorted(folder.rglob("*")) if REGISTRY else ():
         with suppress(OSError):
             if (

@@ -53,11 +53,17 @@ class Redactor:
             self._index(secret, word=True)
             # A secret that contains something like an escape decodes differently once it is escaped itself.
             self._index(decoded(quote(secret, errors="surrogatepass"))[0], word=True)
+            # Also index the hex and base64 encodings, unless the secret is very short.
             for form in binary_forms(secret) if len(secret) >= _STRIDE else ():
                 self._index(form, word=False)
 
     def _index(self, text: str, *, word: bool) -> None:
-        """Index a form of a secret and its fragments. With ``word``, a short form must be a whole word."""
+        """Index one encoding of a secret for searching: as a whole, and by its substrings.
+
+        Fragments are the substrings that are redacted even without the rest, and anchors are shorter ones
+        that locate fragments quickly. With ``word``, text shorter than a fragment matches only as a whole
+        word.
+        """
         for form in {text, decoded(text)[0]} - {"", " "}:
             self._whole.add(form)
             if len(form) < FRAGMENT:
@@ -70,7 +76,10 @@ class Redactor:
         return _masked(text[:limit], self._spans(text))
 
     def name(self, text: str, *, fragments: bool = True) -> str:
-        """Redact an identifier. Only long matches with a secret are replaced."""
+        """Redact an identifier. Only matches with a secret that are too long for a coincidence are masked.
+
+        Without ``fragments``, a match must also be a whole secret.
+        """
         if len(text) < UNAMBIGUOUS or _NUMBER.fullmatch(text):
             return text
         spans = [(start, end) for start, end in self._spans(text) if end - start >= UNAMBIGUOUS]

@@ -29,7 +29,11 @@ def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[An
 
 
 def _rows(pattern: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
-    """Yield a row of ``COLUMNS`` for each message and each node that had to receive it."""
+    """Yield a row of ``COLUMNS`` for each message and each node that had to receive it.
+
+    A sighting is a node's first log line about a message, and the origin is the node with the earliest.
+    ``zero`` is the time from which the rows' times count.
+    """
     for message, phase, receivers in spread.messages:
         origin, start = message.first_sighting()
         message_cells = round(start - zero, 6), pattern, message.id, phase, origin

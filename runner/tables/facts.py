@@ -54,7 +54,10 @@ class _States:
         self.current = dict.fromkeys(nodes, 0)
 
     def apply(self, sample: Event) -> None:
-        """Move each node in a sample to its new state. Nodes with the same transition share one state."""
+        """Move each node in a sample to its new state. Nodes with the same transition share one state.
+
+        A state's code is its index in ``facts`` and ``responds``. ``current`` maps each node to its code.
+        """
         current, is_keyframe = self.current, bool(sample.get("key"))
         codes_by_transition: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
         for node, entry in (sample.get("nodes") or {}).items():
@@ -110,6 +113,7 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
     for name in selected or [*names, *derived]:
         source = derived.get(name, name)
         values = [state.get(source) for state in states]
+        # Prefix a fact whose name collides with a fixed column.
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
         columns[column] = values
         if any(values) and all(value is None or is_point(value) for value in values):

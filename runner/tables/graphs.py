@@ -31,6 +31,7 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
             if _edges(snapshot, kind) is not None:
                 last_observed = snapshot
     require_known("graph", [kind], sorted(kinds))
+    # For an explicit time, the last observation must be at most a few sampling intervals old.
     if last_observed is None or (
         at is not None and until - last_observed.t > max(GAP * index.every(), MIN_GAP_S)
     ):
@@ -56,7 +57,10 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
 
 
 def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:
-    """Return a graph's edges, or None if any may be missing."""
+    """Return the edges of the graph ``kind`` in a snapshot, or None if any may be missing.
+
+    Seatrial itself observes ``reach``, ``overlay`` and ``sockets``. The nodes report other graphs.
+    """
     if kind == "reach":
         return None if snapshot.reach is None else _mutually_reachable(snapshot)
     if kind in OBSERVED_GRAPHS:
@@ -69,6 +73,7 @@ def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:
 
 def _mutually_reachable(snapshot: Snapshot) -> Iterable[tuple[str, str]]:
     """Yield the pairs of nodes that reach each other in both directions."""
+    # A block is a set of nodes with equal reachability. (i, j) in ``cut``: block i does not reach j.
     blocks, cut = snapshot.reach or ((), ())
     for i, block in enumerate(blocks):
         for j in range(i, len(blocks)):

@@ -19,8 +19,12 @@ def request_rows(index: JournalIndex) -> list[tuple[Any, ...]]:
 
 
 def _rows(load: WorkloadHistory, zero: float) -> Iterator[tuple[Any, ...]]:
-    """Yield a row of ``COLUMNS`` for each request. ``lost`` is None unless it is known."""
+    """Yield a row of ``COLUMNS`` for each request of a workload, with times counted from ``zero``.
+
+    The last cell says whether an acknowledged write was lost. It is None unless that is known.
+    """
     missing, is_complete = confirmed_losses(load)
+    # Pending writes are those that a reader's chain has not advanced far enough to include.
     lost, pending = union(missing.lost), union(missing.coming)
     for stream in load.streams.values():
         for number in range(stream.sent):
@@ -31,6 +35,7 @@ def _rows(load: WorkloadHistory, zero: float) -> Iterator[tuple[Any, ...]]:
                 stream.node,
                 load.key(stream.number, number),
             )
+            # Codes from ``ACKNOWLEDGED`` upwards encode the latency; lower ones are other outcomes.
             if code < ACKNOWLEDGED:
                 yield *request, "refused" if code == REFUSED else "unknown", None, None
                 continue

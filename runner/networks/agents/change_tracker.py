@@ -48,6 +48,8 @@ def _merge_events(events_by_host: Mapping[str, Mapping[str, Any]], *, several: b
 
     If the network has ``several`` hosts, each problem is prefixed with its host.
     """
+    # ``asked`` is the scheduled time of the fault change, ``at`` its start, and ``done`` its completion.
+    # ``raw`` is the start on the host's own clock.
     return {
         **list(events_by_host.values())[-1],
         "asked": min(event["asked"] for event in events_by_host.values()),

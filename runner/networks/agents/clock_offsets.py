@@ -60,14 +60,16 @@ class ClockOffset:
 
 
 def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
-    """Apply ``move`` to the timestamps of a reply or event, including those nested in a sample."""
+    """Convert the timestamps of an agent's reply or event to another clock, with the function ``move``."""
     converted: dict[str, Any] = {
         key: move(value) if key in TIMESTAMP_FIELDS and _is_number(value) else value
         for key, value in message.items()
     }
+    # A sample's connection table and reachability result each have a timestamp of their own.
     for section in ("sockets", "reach"):
         if isinstance(converted.get(section), Mapping) and "at" in converted[section]:
             converted[section] = {**converted[section], "at": move(converted[section]["at"])}
+    # These sections of a sample map each query or node to a timestamp.
     for section in ("stamps", "sent", "born"):
         if isinstance(converted.get(section), Mapping):
             converted[section] = {
@@ -84,6 +86,7 @@ def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
         return {
             "nodes": {name: convert_timestamps(location, move) for name, location in reply["nodes"].items()}
         }
+    # These replies map names to results, each of which has its own timestamps.
     if do in BY_NAME:
         return {
             name: convert_timestamps(result, move) if isinstance(result, Mapping) else result
@@ -93,7 +96,10 @@ def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
 
 
 def moved_state(state: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
-    """Apply ``move`` to the timestamps in a desired state (see ``NetworkModel.describe``)."""
+    """Convert the timestamps in a desired fault state to another clock, with the function ``move``.
+
+    Only the sections with per-node conditions are converted. See ``NetworkModel.describe`` for the format.
+    """
     kinds = node_condition_kinds()
     return {
         key: {node: kinds[key].moved(condition, move) for node, condition in section.items()}

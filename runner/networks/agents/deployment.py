@@ -55,7 +55,7 @@ def archive() -> bytes:
 
 
 def folder() -> str:
-    """Return the code directory in the container, named by hash so that versions never collide."""
+    """Return the agent's code directory in its container, named by hash so that versions never collide."""
     return f"/tmp/seatrial-{hashlib.sha256(archive()).hexdigest()[:12]}"
 
 
@@ -80,10 +80,11 @@ def heal(state: str) -> list[str]:
 
 
 def guard(state: str, *, patience_s: float = PATIENCE_S, first_s: float = FIRST_PATIENCE_S) -> list[str]:
-    """Return the command for the container's main process.
+    """Return the command for the main process of the agent's container, which keeps that container alive.
 
-    The process exits once no daemon in the container has locked ``state`` for ``patience_s`` (``first_s`` at
-    startup). On SIGTERM it exits immediately, unless a daemon still has to heal.
+    The process exits once no agent daemon in the container has locked the state directory ``state`` for
+    ``patience_s`` (``first_s`` at startup). On SIGTERM it exits immediately, unless a daemon still has to
+    heal.
     """
     return [*_script_command("guard"), state, str(patience_s), str(first_s)]
 

@@ -139,6 +139,7 @@ class Fleet:
         with self._peers_lock:
             requests: dict[str, Callable[[], Any]] = {}
             addresses = self.known_addresses()
+            # With only one host, there are no remote nodes and nothing is sent.
             for host in self._hosts.values() if self.several else ():
                 peers = {
                     node: node_addresses
@@ -273,13 +274,16 @@ class Fleet:
             with self._placement_lock:
                 return self._request(do, fields, options)
         if do in SYNCHRONIZED_REQUESTS and self.several:
+            # All hosts get the same start time and the same random marker.
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
             if do != "observe" and self.probe_routes.routed:
                 fields["routes"] = self.probe_routes.rows()
+            # A new heartbeat watch or sampling request discards the state of the previous one.
             if do == "watch":
                 self._heartbeats = Heartbeats()
             elif do == "observe":
                 self._samples = None
+        # gRPC queries, and changes to the polled queries once gRPC is in use, need protobuf translation.
         has_grpc = any("grpc" in query for field in ("gets", "fetch") for query in fields.get(field) or ())
         if has_grpc or (self._grpc is not None and do in ("observe", "heights", "amend")):
             return self._translator().request(do, fields, within_s)
@@ -296,7 +300,11 @@ class Fleet:
         return self._grpc
 
     def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
-        """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError."""
+        """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError.
+
+        ``do`` is the request type, ``fields`` its payload, and ``options`` holds transport options such as
+        the timeout.
+        """
         requests: dict[str, Callable[[], Any]] = {}
         if do == "observe":
             self._node_of = {
@@ -308,12 +316,15 @@ class Fleet:
             )
             if host_fields is not None:
                 requests[host.name] = host.prepare_request(do, host_fields, **options)
+        # A request that involves no particular host goes to the first one.
         if not requests:
             host = next(iter(self._hosts.values()))
             requests[host.name] = host.prepare_request(do, fields, **options)
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
         replies, errors = self._send_all(requests)
+        # A best-effort request succeeds if some hosts replied and all others are disconnected (``away``) or
+        # lost. Fault changes then need confirmation only from the hosts that replied.
         only_unreachable = all(
             failure.kind == "away" or host in self._given_up for host, failure in errors.items()
         )
@@ -329,6 +340,7 @@ class Fleet:
             host_name: convert_reply(do, reply, self._hosts[host_name].offset.to_runner)
             for host_name, reply in replies.items()
         }
+        # In a reachability scan (``sweep``), hosts that start too far apart miss each other's probes.
         if do == "sweep" and _time_span(reply["at"] for reply in converted.values()) > MAX_START_SPREAD_S:
             raise LinkError(
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
@@ -369,7 +381,10 @@ class Fleet:
     # -- events
 
     def _handle_event(self, host: Host, event: Mapping[str, Any]) -> None:
-        """Handle a host's event; called in its link's reader thread."""
+        """Convert an agent's event to the runner's clock, and forward it. Runs in the link's reader thread.
+
+        Fault confirmations (``began``), samples and heartbeats are first combined with those of other hosts.
+        """
         kind = event["event"]
         if kind in ("gone", "link"):  # emitted by the link, so already on the runner's clock
             self._on_event(self._handle_link_event(host.name, event))
@@ -391,13 +406,18 @@ class Fleet:
         elif kind in ("beat", "port_beat", "sending"):
             self._handle_heartbeat(host, event, converted)
         else:
+            # A ``place`` event reports a node's location. The other hosts must learn of new addresses.
             if kind == "place" and event["addresses"] not in ([], self._addresses.get(event["node"])):
                 self._addresses[event["node"]] = event["addresses"]
                 self._resend_peer_addresses()
             self._on_event(converted)
 
     def _handle_heartbeat(self, host: Host, raw_event: Mapping[str, Any], converted: dict[str, Any]) -> None:
-        """Handle a heartbeat event. A loss between hosts needs reports from both ends."""
+        """Process a heartbeat event, and emit the reachability changes that it confirms.
+
+        A loss between hosts needs reports from both ends: the receiver's of missing heartbeats, and the
+        sender's (``sending``) that it was sending then. ``converted`` is ``raw_event`` on the runner's clock.
+        """
         with self._lock:
             if raw_event["event"] == "sending":
                 confirmed = self._heartbeats.sending(host.name, converted["from"], converted["at"])
@@ -418,8 +438,10 @@ class Fleet:
             self._given_up.add(host)
             if event.get("healed"):
                 self._healed.add(host)
+            # ``gone`` is reserved for the loss of the last host.
             if self._given_up < self._hosts.keys():
                 tagged["event"] = "given_up"
+        # ``back`` is the time of the reconnect, or None while the host is disconnected.
         elif event["back"] is None:
             self._unreachable.add(host)
         else:

@@ -43,7 +43,11 @@ class Heartbeats:
         return [event for pair in pairs for event in self._pop_confirmed(pair)]
 
     def beat(self, sender: str, event: Event) -> list[dict[str, Any]]:
-        """Record a receiver's report about a node on host ``sender``; return confirmed events."""
+        """Queue a receiver's heartbeat report, and return the reachability changes that are now confirmed.
+
+        ``sender`` is the host of the sending node. The event's ``since`` is when heartbeats stopped or
+        resumed, and ``way`` is the method of a port probe.
+        """
         pair = (event["pair"][0], event["pair"][1], event.get("port"), event.get("way"))
         since = event["at"] - REPORT_DELAY_S if event["since"] is None else event["since"]
         self._unconfirmed.setdefault(pair, []).append({**event, "since": since, "sender": sender})
@@ -68,6 +72,7 @@ class Heartbeats:
                 if has_sending_gap and next_events and next_events[0]["since"] <= loss_start + _FIRST_S:
                     del events[0]
                     continue
+                # Keep the loss queued until the sender reports that it was sending for long enough.
                 if sending_until < loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0):
                     break
                 event["since"] = loss_start

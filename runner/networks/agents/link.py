@@ -176,7 +176,10 @@ class AgentLink:
         self._on_event({"event": "gone"})
 
     def _handle_line(self, line: bytes) -> None:
-        """Pass an event to the callback, or a reply to the request that waits for it."""
+        """Pass an agent's event to the callback, or its reply to the request that waits for it.
+
+        An invalid line is reported, unless it precedes the first valid message, as a login banner does.
+        """
         if not line.strip():
             return
         try:

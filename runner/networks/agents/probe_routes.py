@@ -39,7 +39,12 @@ class ProbeRoutes:
 def survey_routes(
     request: Callable[..., Any], hosts: Mapping[str, str], declared: Mapping[str, Collection[int]]
 ) -> ProbeRoutes:
-    """Probe all pairs of nodes on different hosts, given each node's host and ports. Raises LinkError."""
+    """Find out how reachability probes can travel between nodes on different hosts. Raises LinkError.
+
+    Probes normally use UDP ports of their own. Where a firewall or NAT blocks those, the receiver's
+    ``declared`` ports are tried, and then the ports at which other nodes are connected to it. ``hosts`` maps
+    each node to its host, and ``request`` sends a request to the agents.
+    """
     arrived: dict[Pair, set[Target]] = {
         (sender, receiver): set()
         for sender in hosts
@@ -54,6 +59,7 @@ def survey_routes(
             arrived[sender, receiver].add((protocol, address, port))
 
     def udp_blocked() -> list[Pair]:
+        """Return the pairs for which the default UDP probes have not all arrived."""
         return [
             pair
             for pair, targets in arrived.items()
@@ -64,6 +70,7 @@ def survey_routes(
         return [pair for pair in udp_blocked() if not _choose_targets(arrived[pair])]
 
     def probe(pairs: Sequence[Sequence[Any]]) -> None:
+        """Probe (sender, receiver, *ports) entries, retrying while any pair remains blocked."""
         for _ in range(ATTEMPTS if pairs else 0):
             send_and_collect(pairs)
             send_and_collect()
@@ -90,6 +97,7 @@ def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str
     # One block with all nodes, cut from itself, selects every pair.
     all_pairs = {"blocks": [nodes], "cut": [[0, 0]]}
     for node_name, peer, stream_key, _ in request("streams", eye=True, of=all_pairs, within_s=30)["streams"]:
+        # A stream key has the local and the remote end, separated by ``>``. Each begins with its port.
         local, remote = (int(end.partition(".")[0]) for end in stream_key.split(">"))
         if local not in listening[node_name]:
             dialed[peer].add(remote)

@@ -19,7 +19,10 @@ _VERBATIM = frozenset({"pattern", "out", "argv", "env", "octets", "post"})
 
 
 def parse(line: bytes) -> Any:
-    """Parse a message, redact it, and truncate its excerpts. Raises ValueError, RecursionError."""
+    """Parse an agent's JSON message, and redact its secrets. Raises ValueError, RecursionError.
+
+    Text is also truncated where the agent marked it. Without secrets or such marks, nothing is changed.
+    """
     message = json.loads(line)
     return _redacted(message, "") if REGISTRY or any(mark in line for mark in _MARKS) else message
 

@@ -178,7 +178,11 @@ class Relay:
         return ""
 
     def _handle_event(self, pipe: Pipe, event: Mapping[str, Any]) -> None:
-        """Handle an event from a pipe; called in its reader thread."""
+        """Forward an agent's event once, or reconnect if the current pipe has closed (``gone``).
+
+        The agent replays unacknowledged events after a reconnect, so sequence numbers that were already seen
+        are dropped. This runs in the pipe's reader thread.
+        """
         if event["event"] == "gone":
             with self._lock:
                 if self._pipe is not pipe or self._link is None:
@@ -199,9 +203,10 @@ class Relay:
             self._acknowledge(link)
 
     def _reconnect(self, lost_at: float) -> None:
-        """Try to reconnect until the lease expires.
+        """Try to reconnect to the agent until its lease expires, and report the outage with ``link`` events.
 
-        ``lost_at`` is when data last arrived, because the pipe may have been hung since then.
+        ``lost_at`` is when data last arrived, because the pipe may have been hung since then. An event's
+        ``back`` is the time of the reconnect, or None while the connection is down.
         """
         event: dict[str, Any] = {"event": "link", "host": self._host, "lost": lost_at}
         self._on_event({**event, "back": None})
@@ -216,6 +221,7 @@ class Relay:
                 self._give_up(str(error))
                 return
             except OSError as error:
+                # Report once more, with the cause, if the host itself has been down for a while.
                 is_host_lost = isinstance(error, HostLost) and time.monotonic() - lost_at > HOST_LOST_AFTER_S
                 if is_host_lost and "why" not in event:
                     event["why"] = error.strerror

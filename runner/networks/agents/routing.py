@@ -47,6 +47,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
             {node: nodes[node] for node in host_nodes} if isinstance(nodes, Mapping) else host_nodes
         )
         involves_host = bool(host_fields["nodes"])
+    # ``gets`` are one-off queries. ``fetch`` lists polled queries; even a host without any must sample.
     for field in ("gets", "fetch"):
         if field in fields:
             host_fields[field] = [query for query in fields[field] if host_of(query["node"]) == host]
@@ -61,6 +62,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     if do in BY_QUERY_KEY:
         host_fields["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
         involves_host = bool(host_fields["of"])
+    # For heartbeats (``watch``) and reachability scans (``sweep``), keep the pairs with an end on this host.
     for field in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
         host_fields[field] = [pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))]
     if "pairs" in fields:
@@ -153,6 +155,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
                 merged[key] = {**(previous or {}), **value}
             elif isinstance(value, list):
                 merged[key] = [*(previous or []), *value]
+            # Of the hosts' timestamps, keep the earliest.
             elif previous is not None and key in ("at", "until") and do != "measure":
                 merged[key] = min(previous, value)
             else:
@@ -208,9 +211,10 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
 def _with_inner_ports(
     remote_streams: Mapping[tuple[str, str, str], Any], listening: Mapping[str, Collection[int]]
 ) -> dict[tuple[str, str, str], Any]:
-    """Match the endpoints of connections to a port that is published under another number.
+    """Rekey the connections to a port that is published under another number, so that both ends match.
 
-    Both endpoints agree only on the client's port. The client's key gets the port that the server sees.
+    The keys of ``remote_streams`` are (node, peer, "PORT>PEER_PORT"). With port forwarding, the two ends
+    agree only on the client's port, so the client's key gets the port that the server sees.
     """
     endpoints = {
         (node, peer, *ports.split(">")): counters for (node, peer, ports), counters in remote_streams.items()
@@ -230,7 +234,11 @@ def _with_inner_ports(
 
 
 def merge_reach(parts: Mapping[str, Reply], order: Sequence[str], host_of: HostOf) -> dict[str, Any]:
-    """Merge the hosts' reachability results, using the receiver's host for each pair."""
+    """Merge the hosts' reachability results, using the receiver's host for each pair.
+
+    A result groups nodes into ``blocks``. A ``cut`` entry ``[i, j]`` means that block ``i`` does not reach
+    block ``j``.
+    """
     unreachable = {
         (sender, receiver)
         for host, reach in parts.items()
@@ -275,11 +283,15 @@ def group_into_blocks(missing: Collection[tuple[str, str]], order: Sequence[str]
 
 
 def _with_changes(dropped: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Carry the still-valid changes of a dropped sample over into the next sample."""
+    """Return ``sample`` with the changes of an earlier, dropped sample filled in.
+
+    Samples carry some fields only when they change, so those would otherwise be lost.
+    """
     if not dropped:
         return sample
     combined = dict(sample)
     for key in CHANGES:
+        # Leave out the responses to queries for a particular height, which ``asked`` lists.
         carried_over = {
             name: value
             for name, value in (dropped.get(key) or {}).items()
@@ -339,12 +351,14 @@ class SampleMerger:
                 if isinstance(merged.get(key), dict):
                     merged[key] |= value
         merged["at"] = max(host_sample["at"] for host_sample in samples.values())
+        # ``swept`` is the time up to which reachability is known from heartbeats.
         merged["swept"] = merged["at"] - KNOWN_AFTER_S
         merged["took_s"] = max(host_sample.get("took_s", 0.0) for host_sample in samples.values())
         if unread_times := [
             host_sample["unread_s"] for host_sample in samples.values() if "unread_s" in host_sample
         ]:
             merged["unread_s"] = max(unread_times)
+        # Hosts send their connection table only when it changes. The graph needs one from every host.
         changed_tables = {
             host: host_sample["sockets"]
             for host, host_sample in samples.items()

@@ -133,6 +133,7 @@ def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 
 def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield one line per earlier run, summarizing its changes that were undone."""
+    # The empty string stands for records that name no run in their ``of`` field.
     for owner in (*owners(records), ""):
         owner_records = [
             record
@@ -216,6 +217,7 @@ def heal_all() -> Iterator[tuple[Path, HealResult]]:
 
 def heal_within(within: Path, runs: Iterable[Path]) -> Iterator[tuple[Path, HealResult]]:
     """Heal only the state directories of ``runs``, the run directories in the absolute folder ``within``."""
+    # A lab (a run of the ``local`` driver) has a state directory of its own; other runs share theirs.
     labs = {lab.name for run in runs if (lab := lab_folder(run.name, run))}
     for folder in folders():
         if folder.name in labs:

@@ -95,7 +95,7 @@ class CommandTransport:
     """The bytes written first to the stdin of both commands."""
 
     def pipe(self) -> Pipe:
-        """Start a relay as a child process."""
+        """Start the ``attach`` command, write ``sent`` (the agent's code) to it, and return its pipe."""
         pipe = subprocess_pipe(self.attach, self.complaints)
         if not self.sent:
             return pipe
@@ -115,7 +115,10 @@ class CommandTransport:
 def heal_and_list_leftovers(
     heal: Callable[[], state_directories.HealResult], run: str, within_s: float
 ) -> list[str]:
-    """Heal a host and describe the leftovers, waiting up to ``within_s`` for the run's agent."""
+    """Heal a host, and describe the faults that could not be undone.
+
+    While the agent of ``run`` still holds the host's lock, retry for up to ``within_s``.
+    """
     deadline = time.monotonic() + within_s
     while True:
         healed = heal()

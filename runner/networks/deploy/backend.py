@@ -53,7 +53,7 @@ class Backend(abc.ABC):
         """Shows progress."""
 
     def masked(self, text: str) -> str:
-        """Return a message without the secrets in the deployment's files."""
+        """Return a message without the secrets in the deployment's files. This default knows of none."""
         return text
 
     def expand(self, text: str) -> str:
@@ -119,18 +119,25 @@ class Backend(abc.ABC):
         """Remove the resources with this deployment's ``LABEL`` and wait until they are gone. Idempotent."""
 
     def sync_ledger(self) -> None:
-        """Wait for running tasks, and until ``ledger`` has every exit. A NetworkError is recorded as a gap.
+        """Wait for running tasks, and until ``ledger`` has every exit of a container that is not a node.
 
-        It is called once, after the final heal and before the teardown, also if ``create`` failed.
+        This default does nothing. It is called once, after the final heal and before the teardown, also if
+        ``create`` failed. A NetworkError is recorded as a gap.
         """
         return
 
     def close_ledger(self) -> None:
-        """Record what the teardown has revealed, and stop watching. It is also called for a kept network."""
+        """Record the container exits that the teardown has revealed, and stop watching containers.
+
+        This default does nothing. It is also called for a network that is kept running.
+        """
         return
 
     def exclusive_resources(self) -> tuple[str, ...]:
-        """Describe what two such deployments cannot use at the same time. It creates nothing."""
+        """Describe the host resources that concurrent trials cannot share, such as a fixed subnet.
+
+        This default has none. The call creates nothing.
+        """
         return ()
 
     def resolved_inputs(self) -> list[str]:
@@ -138,7 +145,10 @@ class Backend(abc.ABC):
         return []
 
     def uninstall(self, logs: Path) -> None:
-        """Run the tool's teardown before ``remove``, and record a failure. ``heal`` calls only ``remove``."""
+        """Run the deployment tool's own teardown before ``remove``, and record a failure.
+
+        This default does nothing. ``seatrial heal`` calls only ``remove``.
+        """
         return
 
     def failure_cause(self) -> str:

@@ -21,12 +21,12 @@ class CommandBackend(Backend):
     """A network that the user's commands create and remove; see ``Backend`` for the contract."""
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
-        """Raise Missing, because the result of a command cannot be predicted."""
+        """Raise Missing, because the nodes that the user's ``up`` command creates cannot be predicted."""
         text = "the nodes that 'up' creates must be known for planning: list them, such as names: [n1, n2]"
         raise Missing(text, group=self.network.groups[0].name)
 
     def settings(self) -> Mapping[str, Any]:
-        """Return nothing: the scenario's own settings refer to ``$deployment``."""
+        """Return no driver settings: the scenario's own settings select the deployment by ``$deployment``."""
         return {}
 
     def undo_record(self) -> Mapping[str, Any]:
@@ -43,7 +43,7 @@ class CommandBackend(Backend):
         return {"argv": argv, "env": env, "folder": str(self.folder), "within_s": within_s}
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
-        """Run ``up``."""
+        """Create the network with the user's ``up`` command. Raises NetworkError if that fails."""
         self.tool(self._argv(self.deploy.up), log=run / "logs" / "deploy.log", meanwhile=meanwhile).checked(
             "'up'"
         )
@@ -55,7 +55,7 @@ class CommandBackend(Backend):
 
     @staticmethod
     def remove(name: str, record: Mapping[str, Any]) -> None:
-        """Run ``down``."""
+        """Remove the network with the user's ``down`` command, which the undo ``record`` holds."""
         folder = Path(record["folder"])
         run_tool(record["argv"], within_s=record["within_s"], folder=folder, env=record["env"]).checked(
             "'down'"

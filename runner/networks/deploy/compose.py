@@ -71,11 +71,14 @@ class ComposeBackend(Backend):
         return compose_inputs.resolved_inputs(model, os.path.abspath(self._project_directory()))
 
     def settings(self) -> Mapping[str, Any]:
-        """Return the project."""
+        """Return the Docker driver's setting that selects this deployment's Compose project."""
         return {"project": self.name}
 
     def undo_record(self) -> Mapping[str, Any]:
-        """Return the engine's endpoint, if the engine responds, and the folder for copies."""
+        """Return the data that ``remove`` needs. Raises NetworkError if the Docker engine does not respond.
+
+        ``copies`` is the folder for copies of bind mounts, and ``image`` the image that can delete them.
+        """
         self._engine.ask("version")
         return {
             "engine": self._engine.host or self._engine.endpoint(),
@@ -130,6 +133,7 @@ class ComposeBackend(Backend):
             if isinstance(error, ComposeFailure):
                 self._project.exits.record_failed_start(self._project.containers(), str(error))
             raise NetworkError(f"{error}{hint}") from None
+        # A late service that has left the state ``created`` was started by Compose as a dependency.
         for container in self._project.containers():
             if container.labels[SERVICE] in late_services and container.state != "created":
                 raise NetworkError(
@@ -158,7 +162,7 @@ class ComposeBackend(Backend):
         return ""
 
     def sync_ledger(self) -> None:
-        """Wait for the starts and tasks in progress, and compare the exits with the containers' states."""
+        """Wait for the node starts and tasks in progress, and record the containers' exits in the ledger."""
         if not self._is_created:
             return
         try:
@@ -173,7 +177,10 @@ class ComposeBackend(Backend):
             self._driver.cancel_starts()
 
     def uninstall(self, logs: Path) -> None:
-        """Record the last exits that the removal does not cause, and run the ``pre_stop`` hooks."""
+        """Record the container exits so far, stop watching for more, and run the ``pre_stop`` hooks.
+
+        The hooks are skipped if the deployment is incomplete or the run was aborted.
+        """
         if not self._is_created:
             return
         try:
@@ -193,11 +200,11 @@ class ComposeBackend(Backend):
             self._project.close()
 
     def version_digests(self) -> Mapping[str, str]:
-        """Return the IDs of the images."""
+        """Return image name → image ID, as recorded at deployment, including the images for upgrades."""
         return self._project.digests
 
     def helper_digests(self) -> Mapping[str, str]:
-        """Return the IDs of the images that only other services and hooks run."""
+        """Return image name → image ID for the images of services and hooks that no node runs."""
         images = {
             image for service in self._model["services"].values() for image in compose_model.images(service)
         }
@@ -220,17 +227,24 @@ class ComposeBackend(Backend):
         self._project.start(self._nodes[node].name, meanwhile)
 
     def needs_every_start(self, node: str) -> bool:
-        """Return whether a node has hooks, and only Compose would restart it in production."""
+        """Return whether Compose, rather than the agent, must also restart this node after a fault.
+
+        The agent restarts a container with the Docker client, which skips Compose's start hooks. Compose
+        takes over only if the node's service meets all three conditions below.
+        """
         service = self._model["services"][self._nodes[node].labels[SERVICE]]
         has_hooks = bool(service.get("pre_start") or service.get("post_start"))
         return (
             has_hooks
+            # With a restart policy, Docker would restart the node in production too, without hooks.
             and compose_model.restart_policy(service) == "no"
+            # Compose starts whole services; it cannot start one of several replicas.
             and compose_model.replicas(service) == 1
         )
 
     def collect_logs(self, logs: Path) -> None:
         """Store the output of every container, after that of the containers that it replaced."""
+        # If the deployment failed before its project was created, there are no containers.
         for container in self._project.containers() if self._is_created else ():
             self._project.append_log(container)
         for log in logs.glob("*.collected"):
@@ -257,7 +271,10 @@ class ComposeBackend(Backend):
         return (self.folder / self.expand((self.deploy.compose or ["."])[0])).parent
 
     def _config(self, *options: str) -> Model:
-        """Merge and interpolate the files. The result may hold secrets, so it is never stored."""
+        """Return the merged and interpolated Compose files, from ``docker compose config``. Raises Missing.
+
+        The result may hold secrets, so it is never stored.
+        """
         file_options = [
             argument for file in self.deploy.compose or () for argument in ("--file", self.expand(file))
         ]
@@ -311,7 +328,11 @@ class ComposeBackend(Backend):
 
 
 def _remove_resources(engine: DockerEngine, name: str, within_s: float) -> None:
-    """Repeat the removal until nothing is left: the engine may still serve an interrupted Compose."""
+    """Remove the containers, networks and volumes of the deployment ``name``. Raises NetworkError.
+
+    The removal is repeated until nothing is left, because the engine may still be creating resources for an
+    interrupted Compose.
+    """
     failure = ""
     for _ in range(REMOVAL_ATTEMPTS):
         if not (commands := _removal_commands(engine, name)):

@@ -46,11 +46,14 @@ class ComposeDriver(DockerDriver):
         self._is_closing = False
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
-        """Attach to the containers, and answer the agent's ``start_due`` events."""
+        """Attach to the containers, and serve the agent's requests (``start_due``) to start a node."""
         super().open(folder, run=run, lease_s=lease_s, on_event=partial(self._handle_agent_event, on_event))
 
     def finish_starts(self) -> None:
-        """Wait for the result of every start. Raises NetworkError if a hook still runs."""
+        """Wait until Compose has finished all node starts. Raises NetworkError after a timeout.
+
+        Then wait until the last start is ``SETTLE_S`` old, so that a failure at start-up is seen.
+        """
         with self._progress:
             if not self._progress.wait_for(lambda: not self._starts, COMMAND_TIMEOUT_S):
                 raise NetworkError("Compose was still starting a node or running its hooks")

@@ -80,7 +80,10 @@ class ExitRecorder:
         """Exits by SIGKILL in a node's PID namespace. The kernel sends it when the node exits."""
 
     def read(self, line: bytes) -> None:
-        """Handle one event in JSON. Ignore replays and any other output."""
+        """Record a container's start or exit from one line of ``docker events``, in JSON.
+
+        Replayed events, other output, and containers that Seatrial is removing (retired) are ignored.
+        """
         try:
             event = json.loads(line)
             labels = event["Actor"]["Attributes"]
@@ -100,7 +103,11 @@ class ExitRecorder:
             self._changed.notify_all()
 
     def audit(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
-        """Wait for the events that these inspected containers imply, and record what is still missing."""
+        """Check that every exit shown by these inspected containers is recorded; nodes are left out.
+
+        Wait up to ``within_s`` for the missing Docker events. Then record an exit from the inspected state,
+        or a gap in the ledger if the container was restarted and its exit is unknown.
+        """
         with self._changed:
             non_nodes = [
                 container
@@ -137,7 +144,10 @@ class ExitRecorder:
     def finish(
         self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S, is_cut_short: bool = False
     ) -> None:
-        """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains."""
+        """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains.
+
+        ``is_cut_short`` means that the run was aborted before pending health checks could pass.
+        """
         self.audit(containers, within_s=within_s)
         for container in containers:
             if (container.is_unhealthy or container.is_health_pending) and container.name not in self._nodes:
@@ -146,6 +156,7 @@ class ExitRecorder:
                 text = "it is unhealthy" if container.is_unhealthy else "its health check has not passed"
                 may_retry = is_cut_short and container.is_health_pending
                 self._ledger.failed(entry, code=None, text=text, may_retry=may_retry)
+        # The kernel kills the containers in a node's PID namespace when that node exits.
         with self._changed:
             self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
             for container_exit in self._killed:
@@ -153,7 +164,11 @@ class ExitRecorder:
                     self._report(container_exit)
 
     def record_unfinished(self, container: Container, *, is_task: bool, is_cut_short: bool) -> None:
-        """Record a container that still runs. Unless ``is_task``, it may be meant to."""
+        """Record in the ledger that a container still runs at the end of the run.
+
+        ``is_task`` means that it is declared to finish; otherwise it may be a long-running service.
+        ``is_cut_short`` means that the run was aborted while it waited for the container.
+        """
         entry = self._ledger_entry(container.labels, container.id)
         if is_task or is_cut_short:
             self._ledger.unfinished(replace(entry, kind="one_shot"), is_cut_short=is_cut_short)
@@ -194,6 +209,7 @@ class ExitRecorder:
         """Enter an exit in the ledger, as a success or as a failure with the container's last output."""
         entry = self._ledger_entry(container_exit.labels, container_exit.container)
         policy = restart_policy(self._services.get(entry.name, {}))
+        # Even exit code 0 is a failure for a service that must keep running.
         if container_exit.code == 0 and (entry.kind in TASKS or policy not in _ALWAYS):
             self._ledger.succeeded(entry)
             return
@@ -219,6 +235,7 @@ class ExitRecorder:
             kind = "init"
         elif restart_policy(service) in _ALWAYS:
             kind = "service"
+        # A container in another service's network namespace is a sidecar, unless it is a retried task.
         if kind != "init" and service.get("network_mode", "").startswith("service:"):
             kind = kind if restart_policy(service) == "on-failure" else "sidecar"
         return ledger.Container(service_name, kind, container)

@@ -56,6 +56,7 @@ def inputs_of(files: Sequence[str]) -> list[str]:
             if os.path.commonpath([path, project]) == path or not os.path.exists(path):
                 continue
             paths.add(path)
+            # Included and extended Compose files are scanned too, each once.
             if {"include", "extends"} & {*keys} and os.path.realpath(path) not in visited:
                 visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
@@ -112,7 +113,11 @@ def variables_of(files: Sequence[str]) -> set[str]:
 
 
 def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:
-    """Return the variable that an entry without a value names, in list or mapping syntax."""
+    """Return the variable that a Compose entry takes from the shell because it has no value, if any.
+
+    This applies to ``environment`` and ``build.args``, as a list (``- NAME``) or a mapping (``NAME:``).
+    ``keys`` is the path to the YAML ``node``; merge keys (``<<``) in it are ignored.
+    """
     keys = tuple(key for key in keys if key != "<<")
     if node.tag.endswith(":null"):
         keys, names = keys[:-1], [keys[-1]]

@@ -27,7 +27,11 @@ _SHARED_STATE = ("/run", "/var/run", "/dev/shm")
 
 
 def isolate(model: Model, name: str) -> Model:
-    """Return the model as the project ``name``, with labelled resources of its own. Raises Missing."""
+    """Return a Compose model as the project ``name``, so that it shares nothing with other trials.
+
+    Networks, volumes and containers get names of their own and the deployment's label. Published ports are
+    dropped, and the original host names keep working. Raises Missing if that is not possible.
+    """
     for problem in _shared_resources(model):
         raise Missing(
             f"{problem}, so trials would not be isolated: change it in a second Compose file", key="deploy"
@@ -130,9 +134,11 @@ def restart_policy(service: Model) -> str:
 
 
 def tasks(model: Model) -> dict[str, bool]:
-    """Return each service that may be meant to exit → whether the model declares that it is.
+    """Find the Compose services that may be tasks, which are meant to exit.
 
-    Compose has no key for tasks. ``isolate`` must not have removed the ports.
+    Each maps to True if the model declares it a task: another service waits for its completion, or it has an
+    explicit restart policy ``no``. It maps to False if it only lacks the signs of a server. Compose has no
+    key for tasks. Call this on the model before ``isolate`` removes its ports.
     """
     awaited = {
         key
@@ -201,7 +207,11 @@ def containers(model: Model) -> Iterator[Container]:
 
 
 def own_service(model: Model, key: str, container: str) -> str:
-    """Return the service that has only this container in the result of ``single_container``."""
+    """Return the name of the Compose service that has only this container, once it is recreated.
+
+    That is its original service ``key``, unless that has several replicas: ``single_container`` then gives
+    the replica a service that is named after the container.
+    """
     return key if replicas(model["services"][key]) == 1 else container
 
 
@@ -230,6 +240,7 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
         *(mount for mount in service.get("volumes", ()) if mount["target"] not in volumes),
         *({"type": "volume", "source": name, "target": target} for target, name in volumes.items()),
     ]
+    # Sidecars and dependents that referred to the first replica must refer to its new service.
     if own_key != key and is_first_replica(model, key, container):
         for other_service in services.values():
             other_service.update(

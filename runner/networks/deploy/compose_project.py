@@ -118,6 +118,7 @@ class ComposeProject:
             return HEALTHY_WITHIN_S if container.is_unhealthy else 0.0
         if is_task:
             return self._backend.deploy.within.seconds()
+        # A possible task that has been running for long is taken for a service.
         is_young = time.time_ns() - container.started_ns < LONG_RUNNING_S * 10**9
         return LONG_RUNNING_S if is_young else 0.0
 
@@ -165,6 +166,7 @@ class ComposeProject:
             named = [container for container in with_hooks if f"{container.name} Error" in output]
             still_running = [container for container in with_hooks if container.id in running_ids]
             may_retry = self._backend.is_abandoned()
+            # Blame the containers that Compose's output names, else those that still run, else all.
             for container in named or still_running or with_hooks:
                 self._backend.ledger.failed(
                     stop_of(container), code=None, text=str(error), may_retry=may_retry
@@ -177,7 +179,11 @@ class ComposeProject:
         return self._backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile)
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
-        """Recreate a node's container and its sidecars, which must join its new namespaces. Start none."""
+        """Recreate a node's container and its sidecars, which must join its new namespaces. Start none.
+
+        ``image`` is None for the initial image. With ``wipe``, the node's storage is reset, and the result
+        says whether all its data is gone.
+        """
         planned = self._planned[name]
         service, digest = planned.labels[SERVICE], self.digests[image or planned.image]
         with self._locks[name]:
@@ -185,6 +191,8 @@ class ComposeProject:
             others = {container.name: container for container in self.containers()}
             if (old_container := others.pop(name, None)) is None:
                 raise NetworkError(f"another process removed the container {name}")
+            # A container that has never run and has the right image can stay, unless it must be wiped or is
+            # one of several replicas, which Compose cannot start separately.
             is_replica = old_container.labels[SERVICE] != compose_model.own_service(
                 self._model, service, name
             )

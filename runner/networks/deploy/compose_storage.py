@@ -105,6 +105,7 @@ class ComposeStorage:
         wiped, shared = ["its container"], []
         for mount in removed.mounts:
             source = Path(mount.source)
+            # The deployment owns its volumes and its copies of bind mounts. Other paths are the host's.
             is_owned = bool(mount.volume) or source.is_relative_to(self._copies.folder)
             if not mount.writable or not (is_owned or source.is_dir()):
                 continue
@@ -123,7 +124,7 @@ class ComposeStorage:
         return Replacement(True, f"{' and '.join(wiped)} replaced")
 
     def _reset(self, mount: Mount) -> None:
-        """Reset a mount: delete a volume, or copy a bind mount's original again."""
+        """Wipe a node's mount: delete a volume, or restore a bind mount's copy from its original."""
         if mount.volume:
             self._engine.ask("volume", "rm", "--force", mount.volume)
             return

@@ -70,6 +70,7 @@ class DeployedDriver:
         except (NetworkError, OSError) as error:
             raise _deployment_error(error, backend) from None
         self._took_s = time.monotonic() - began
+        # Fingerprint the images that no node runs yet: those of upgrades and of helper containers.
         self._attached.later_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
             for group in self.network.groups
@@ -176,7 +177,10 @@ class DeployedDriver:
         return None
 
     def _handle_event(self, event: Mapping[str, Any]) -> None:
-        """Forward an agent's event. This runs in a link's thread, which must not block."""
+        """Forward an agent's event, after acting on a request to replace a node or on its new location.
+
+        ``place`` events report locations. This runs in a link's thread, which must not block.
+        """
         if event["event"] == "replace" and not event["done"]:
             with suppress(RuntimeError):  # the run has ended
                 self._replacements.submit(self._replace, event["node"], event["version"], event["wipe"])

@@ -68,7 +68,7 @@ class ContainerLedger:
                 self._queue_event("container", "", **asdict(container), failed=False, code=0)
 
     def gap(self, text: str) -> None:
-        """Record why a failure may have been missed."""
+        """Record a gap in observation, in which a container's failure may have been missed, and its cause."""
         with self._lock:
             self._queue_event("container_gap", text)
 

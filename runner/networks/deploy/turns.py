@@ -25,6 +25,7 @@ def wait_for_turn(resources: Sequence[str], out: Path, report: Report, meanwhile
     """
     is_reported = False
     with ExitStack() as locks:
+        # A deployment without exclusive resources takes no locks. Sorting prevents deadlocks.
         for name in (str(out), *sorted(set(resources))) if resources else ():
             lock = locks.enter_context(socket.socket(socket.AF_UNIX))
             while not _acquire(lock, name):

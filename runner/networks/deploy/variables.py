@@ -46,4 +46,6 @@ def is_isolated(network: Network) -> bool:
         expanded_group.find != group.find
         for expanded_group, group in zip(expanded.groups, network.groups, strict=True)
     )
+    # Either the back end generates a project or namespace for each trial, or the driver settings (``place``)
+    # or all groups' selectors contain the deployment's name.
     return bool(network.deploy.backend.generated) or expanded.place != network.place or selectors_differ

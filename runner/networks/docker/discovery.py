@@ -68,6 +68,7 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
                 else everyone
             )
             raise Missing(_no_match_message(group, scope, candidates), group=group.name)
+        # Containers must be running, except in a group whose nodes wait for a ``start`` step.
         for problem in () if group.waits else _not_running(by_group[group.name]):
             _raise_if_kept_down(by_group[group.name].values())
             raise Missing(problem, group=group.name)
@@ -81,6 +82,7 @@ def node_infos(network: Network, groups: Groups) -> dict[str, tuple[NodeInfo, ..
     by_group = {}
     for group in network.groups:
         containers = groups[group.name].items()
+        # A ``passing`` container was started with ``--rm``, so it cannot be restarted.
         nodes = [
             discovered_node(group, name, labels=container.labels, comes_back=not container.passing)
             for name, container in containers

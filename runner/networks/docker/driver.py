@@ -100,6 +100,7 @@ class DockerDriver(FoundDriver):
         log = self._complaints.with_name(f"{name}.log")
         path = container.log
         if container.state == "created":  # the engine reports the path only after the first start
+            # Derive it from another container's log path, which differs only in the ID.
             path = next(
                 (
                     other.log.replace(other.id, container.id)
@@ -159,7 +160,7 @@ class DockerDriver(FoundDriver):
         return {"container": self._containers[node.name].id}
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Add the commands that stop, restart and inspect the container."""
+        """Describe a node for its agent, with the commands that stop, restart and inspect its container."""
         name = self._containers[node.name].name
         commands = lifecycle_commands(self._agent_docker_command, name)
         return {**super()._described(node), "find": dict(self._find(node)), **commands}
@@ -167,7 +168,10 @@ class DockerDriver(FoundDriver):
     # -- container replacement
 
     def _changed(self, containers: Mapping[str, str | None]) -> None:
-        """Notify the agent of replaced containers. Raises ConnectionError while disconnected."""
+        """Notify the agent of replaced containers. Raises ConnectionError while disconnected.
+
+        ``containers`` maps each container name to its new ID, or to None if it was removed.
+        """
         nodes = {
             self._node_of[name]: container_id and {"container": container_id}
             for name, container_id in containers.items()

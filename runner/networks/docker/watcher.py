@@ -32,7 +32,10 @@ class ExitEvents:
         self._signalled: set[str] = set()
 
     def read(self, line: bytes) -> None:
-        """Handle one event in JSON; ignore any other output."""
+        """Handle one line of ``docker events`` in JSON, and report a container's exit to the callback.
+
+        An exit that directly follows a ``kill`` event was requested. Replays and other output are ignored.
+        """
         try:
             event = json.loads(line)
             attributes = event["Actor"]["Attributes"]
@@ -90,7 +93,10 @@ class ContainerWatcher:
                 client.kill()
 
     def _listen(self, events_fd: int) -> bool:
-        """Check for changes after each burst of events until EOF; return False after ``end``."""
+        """Read ``docker events``, and check for replaced containers after each burst.
+
+        Return True if the stream ended and must be reopened, or False once ``end`` was called.
+        """
         needs_check, partial_line = True, b""
         while True:
             ready, _, _ = select.select(

@@ -139,6 +139,7 @@ def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
             raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
     group.variables.update(raw.get("vars") or {})
     for key in raw:  # in file order, because a host's later variables override its earlier ones
+        # Only ``hosts`` and ``children`` have members; other keys are skipped.
         for member, definition in (raw[key] or {}).items() if key in ("hosts", "children") else ():
             if key == "children":
                 group.children.append(str(member))
@@ -176,6 +177,8 @@ class _Inventory:
         """Expand ``chain-[01:20]`` to twenty names, ``db-[a:c]`` to three. Raises InventoryError."""
         if len(pattern) > _MAX_PATTERN:
             raise UnsafeInventory(f"'{pattern[:40]}…' is too long for a host name")
+        # ``parts`` alternates between literal text and a range's values. ``count`` is the size of their
+        # product, which is checked before any name is built.
         parts: list[list[str]] = []
         count, consumed = 1, 0
         for match in _RANGE.finditer(pattern):

@@ -39,7 +39,11 @@ class LoadedInventory:
 
 
 def load(path: Path) -> LoadedInventory:
-    """Load an inventory file or directory by its absolute path. Raises InventoryError and OSError."""
+    """Load an inventory file or directory by its absolute path. Raises InventoryError and OSError.
+
+    Ansible's own result is preferred. The built-in parser runs first, to reject unsafe files, and its result
+    is used if Ansible is missing or fails.
+    """
     if path.is_dir():
         if resolved := _resolve_with_ansible(path):
             return resolved

@@ -57,6 +57,7 @@ def resolve_hosts(
             if group_name not in (ALL, UNGROUPED)
         ]
         precedence = [ALL, *(sorted(host_groups, key=rank.__getitem__) or [UNGROUPED])]
+        # Later layers of variables override earlier ones.
         layers = [
             *(groups[group_name].variables for group_name in precedence if group_name in groups),
             *(files.variables("group_vars", group_name) for group_name in precedence),

@@ -43,7 +43,10 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
 
 
 def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
-    """Return a description of the source and its machines in order. Raises InventoryError."""
+    """Query Consul for the nodes of the service ``wanted``; return a description and their machines.
+
+    Raises InventoryError.
+    """
     entries_by_node: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     datacenters = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
     incomplete = False
@@ -153,7 +156,10 @@ def _health(entries: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _base_url(address: str) -> str:
-    """Use HTTPS if the address or the environment asks for it, so that a scenario cannot downgrade it."""
+    """Return Consul's URL. It is HTTPS if the address or the environment asks for that.
+
+    A scenario thus cannot downgrade the connection.
+    """
     scheme, _, server = address.rstrip("/").rpartition("://")
     secure = (
         scheme.lower() == "https"
@@ -180,7 +186,10 @@ def _tls_context() -> ssl.SSLContext:
 
 
 def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) -> tuple[Any, bool]:
-    """Return the JSON response and whether ACLs filtered it. Raises InventoryError."""
+    """Query Consul's API; return the JSON response and whether ACLs filtered it.
+
+    Overload and leader elections are retried. Raises InventoryError.
+    """
     base = _base_url(address)
     url = f"{base.rstrip('/')}{path}?{urlencode([*query, ('consistent', '')])}"
     headers = {"X-Consul-Token": token} if token else {}

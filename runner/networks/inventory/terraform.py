@@ -97,7 +97,10 @@ def _machines(resources: Sequence[_Resource], spec: TerraformState) -> list[Mach
 
 
 def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Resource]) -> Iterator[_Resource]:
-    """Replace ``public_ip`` where an elastic address is attached. AWS may have reassigned the old address."""
+    """Yield the selected resources, with ``public_ip`` set to their AWS Elastic IP if one is attached.
+
+    The instance's own ``public_ip`` may be stale, and AWS may have reassigned it.
+    """
     attached = {
         address: resource.values[attribute]
         for kind, attribute in _ELASTIC_ADDRESSES.items()
@@ -196,6 +199,7 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         if "tags" in type_schema and type_schema["tags"] not in sensitive_keys
         else ()
     )
+    # A machine's groups include its module and its resource (``of``), with and without instance keys.
     terraform_paths = (
         resource.module,
         resource.of,

@@ -229,7 +229,10 @@ class AgentPods:
         }
 
     def _wait_until_running(self, hosts: Iterable[str]) -> None:
-        """Wait until the agents' pods run."""
+        """Wait until the agent pods on these hosts run, and record their names.
+
+        Raises NetworkError if a pod fails, is not created, or does not start in time.
+        """
         waiting, began = set(hosts), time.monotonic()
         while waiting:
             if self._removed:

@@ -143,6 +143,7 @@ class ChaosMesh:
             }
             done_at = time.monotonic()
             problems = self._wait_for_injection(created)
+            # If the injection is not confirmed, the change counts as done when its resources were created.
             done_at = done_at if problems else time.monotonic()
             obsolete = {name for spec_json, name in self._created.items() if spec_json not in desired}
             if remaining := self._remove(obsolete, GONE_WITHIN_S):
@@ -257,7 +258,11 @@ class MeshFleet(Fleet):
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
-        """Send a request; a change begins only after Chaos Mesh also confirms it or times out."""
+        """Send a request to the agents, but divert partitions and link faults to Chaos Mesh.
+
+        Fault changes come in ``reconcile`` requests. A change begins only after Chaos Mesh also confirms it
+        or times out.
+        """
         if do == "reconcile" and self._mesh is not None:
             self._mesh.take(fields["changes"])
             fields["changes"] = [

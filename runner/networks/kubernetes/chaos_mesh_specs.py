@@ -55,7 +55,10 @@ def specs(state: Mapping[str, Any], selected: Callable[[Collection[str]], Json])
 
 
 def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequence[str]]]:
-    """Yield (direction, sources, targets), covering each pair of nodes at most once."""
+    """Yield (direction, sources, targets), covering each pair of nodes at most once.
+
+    ``cuts`` groups nodes into ``blocks``. Its ``cut`` entry (i, j) drops packets from block i to block j.
+    """
     blocks, cut = cuts["blocks"], {(i, j) for i, j in cuts["cut"]}
     for i, block in enumerate(blocks):
         both_ways = [peer for j in range(i + 1, len(blocks)) if {(i, j), (j, i)} <= cut for peer in blocks[j]]

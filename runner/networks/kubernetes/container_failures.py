@@ -81,7 +81,7 @@ class ContainerFailures:
         self._signalled[pod_uid, container] |= {identity}
 
     def update_pod(self, item: Json, is_deleted: bool) -> None:
-        """Examine a new version of a pod."""
+        """Record the new failures of a pod's containers, other than nodes, from its latest status."""
         pod = pods.read(item)
         if pod.name.startswith(PULL_POD_PREFIX):
             return
@@ -91,6 +91,7 @@ class ContainerFailures:
         non_nodes = list(self._non_node_containers(item))
         for container, spec, status in non_nodes:
             history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
+            # The kubelet will stop an instance that still has the image from before an upgrade.
             is_outdated = _is_outdated(status, history)
             if is_outdated:
                 history.stopped.add(_container_id(status))
@@ -98,6 +99,7 @@ class ContainerFailures:
             if not is_outdated:
                 history.outdated = None
             self._examine_image(pod, spec, status, history)
+        # An eviction or other disruption fails the pod's unfinished containers, once for each pod.
         cause = "" if self._teardown.has_begun else self._disruption_cause(item)
         if cause and pod.uid not in self._disrupted:
             self._disrupted.add(pod.uid)
@@ -109,13 +111,17 @@ class ContainerFailures:
                 self._record_failure(container, None, cause)
         job_uid = _job_uid(item)
         has_succeeded = item.get("status", {}).get("phase") == "Succeeded" and not self._teardown.has_begun
+        # Without the permission to watch Jobs, a pod's success stands for its Job's.
         if job_uid and not self.sees_jobs and has_succeeded:
             self._record_job_success(job_uid)
         if is_deleted:
             del self._pods[pod.uid]
 
     def update_job(self, item: Json, is_deleted: bool) -> None:
-        """Examine a new version of a Job. Its result may arrive before the statuses of its pods."""
+        """Record a Job's failure or completion from its latest status, or else track it as active.
+
+        Its result may arrive before the statuses of its pods.
+        """
         uid = item["metadata"]["uid"]
         self._record_creation(item["metadata"])
         conditions = {
@@ -131,6 +137,7 @@ class ContainerFailures:
         self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
+            # Blame the Job's containers that are known to have failed, or else its first container.
             for container in [
                 failed_container for failed_container in self._failed[uid] if failed_container.kind == "job"
             ] or [job]:
@@ -146,6 +153,7 @@ class ContainerFailures:
         yield from self._active_jobs.values()
         for item in self._pods.values():
             pod = pods.read(item)
+            # Skip ending pods, pods that Seatrial holds back, and pods whose Job is tracked itself.
             if pod.leaving or pod.is_held or (_job_uid(item) and self.sees_jobs):
                 continue
             for container, _, status in self._non_node_containers(item):
@@ -168,6 +176,7 @@ class ContainerFailures:
             if pod.leaving or pod.is_held:
                 continue
             group = self._group_of(pod)
+            # An idle pod has no node, and none of its containers has ever started.
             is_idle = not (pod.containers or pod.init_images or group)
             may_be_node = group is not None and node_container.identify(group, pod) is None
             for container, spec, status in self._non_node_containers(item):
@@ -185,6 +194,7 @@ class ContainerFailures:
             for warning in warnings
             if warning.get("reason") == "FailedCreate"
         }
+        # A failure to create a pod counts only if its controller has created none since.
         for uid, event in create_failures.items():
             if _last_seen(event) > self._last_created.get(uid, ""):
                 kind, name = event["involvedObject"]["kind"], event["involvedObject"]["name"]
@@ -222,8 +232,10 @@ class ContainerFailures:
         for spec in pods.containers_of(item):
             name = spec["name"]
             kind: ContainerKind = "sidecar" if node_container_name else "service"
+            # ``declared_images`` omits init containers. One that always restarts is a native sidecar.
             if name not in pod.declared_images:
                 kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
+            # A pod that is not always restarted, and has no node, runs a task.
             elif not pod.comes_back and group is None:
                 kind = "job" if job else "one_shot"
             if name != node_container_name:
@@ -253,6 +265,7 @@ class ContainerFailures:
         skipped, history.exits = exit_count - history.exits - len(new_exits), max(exit_count, history.exits)
         is_restarted = container.kind not in TASKS and _always_restarts(item, container)
         is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
+        # Exits during the teardown or during a pod's regular shutdown are no failures.
         failures = [
             record
             for record in new_exits
@@ -261,10 +274,12 @@ class ContainerFailures:
             and not _was_shut_down(item, container, record, record is current_exit)
         ]
         key = item["metadata"]["uid"], container.name
+        # In a node's pod, wait for the agents' reports of the containers that faults have signalled.
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
         stopped_by_seatrial = self._signalled[key] | history.stopped
         if (
+            # More exits were skipped than faults and upgrades can explain.
             skipped > len(stopped_by_seatrial - history.seen - {_container_id(status)})
             and not self._teardown.has_begun
         ):
@@ -295,6 +310,7 @@ class ContainerFailures:
         if previous_image != spec["image"] and not previous_image.endswith(pods.HELD):
             self._flush()
             history.stopped.add(_container_id(status))
+            # If that instance has already been stopped, the kubelet may start one more with the old image.
             is_gone = _container_id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
             history.outdated = status.get("imageID", "") if is_gone else None
 
@@ -322,7 +338,11 @@ class ContainerFailures:
         return ""
 
     def _record_failure(self, container: Container, code: int | None, text: str) -> None:
-        """Enter a failure in the ledger. If the container's Job has already completed, resolve it."""
+        """Enter a container's failure in the ledger.
+
+        If its Job has already completed, the failure was only an attempt, so the Job's success is entered
+        too.
+        """
         self._failed[container.instance].add(container)
         has_completed = self._finished_jobs.get(container.instance)
         may_retry = container.kind in TASKS and has_completed is None
@@ -390,6 +410,7 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
         deletion_requested_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
         if not finished_at or datetime.fromisoformat(finished_at) >= deletion_requested_at:
             return True
+    # The kubelet stops a native sidecar (a restartable init container) once the main containers are done.
     pod, status = pods.read(item), item.get("status", {})
     is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
     has_exited = {

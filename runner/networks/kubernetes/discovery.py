@@ -54,6 +54,7 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
         if not groups[group.name]:
             raise Missing(_no_match_message(group, namespace, all_pods), group=group.name)
     pods_by_node = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
+    # ``wrong`` says why a pod is not running. Another run's faults may be the cause.
     if any(pod.wrong for pod in pods_by_node.values()):
         raise_if_locked(cluster, namespace)
     for problem in problems(network, groups):
@@ -131,6 +132,7 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
 
     Pods in CrashLoopBackOff after kills are awaited instead, unless the group selects a specific container.
     """
+    # ``wrong`` says why a pod is not running. A group that ``waits`` starts later by design.
     not_running = [
         f"{pod.name} ({pod.wrong})"
         for group in network.groups

@@ -264,7 +264,10 @@ class KubernetesDriver(FoundDriver):
         return {"container": pod.containers[container]} if container in pod.containers else {}
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Mark the node as restarted by the cluster, and pin a hostNetwork pod to its pod IPs."""
+        """Describe a node for its agent, as one that the cluster restarts (``supervised``).
+
+        A hostNetwork pod is pinned to its pod IPs.
+        """
         pod = self._pods[node.name]
         extra = {"addresses": [*pod.addresses]} if pod.host_network else {}
         return {
@@ -277,12 +280,17 @@ class KubernetesDriver(FoundDriver):
     # -- pod replacement
 
     def _heard(self, event: Event) -> None:
-        """Handle an event in a link's thread, moving slow work to new threads."""
+        """Forward an agent's event, after starting any work that it calls for in a new thread.
+
+        This runs in a link's thread, which must not block.
+        """
         # The agent waits for the cluster to restart a node.
         if event["event"] == "awaited":
             replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
+            # Either replace the whole pod, or only skip its CrashLoopBackOff.
             restart_node = self._renew if replaces_pod else self._hasten
             threading.Thread(target=restart_node, args=(event["node"],), daemon=True).start()
+        # A host has reconnected: report the pod changes that could not be delivered meanwhile.
         elif event["event"] == "link" and event["back"] is not None:
             unreported, self._unreported = self._unreported, {}
             for name, pod in unreported.items():
@@ -322,6 +330,7 @@ class KubernetesDriver(FoundDriver):
             else:
                 self._move(name, pod)
         except (NetworkError, LinkError, OSError) as error:
+            # If the host is disconnected (``away``), report the change once it reconnects.
             if pod is not None and isinstance(error, LinkError) and error.kind == "away":
                 self._unreported[name] = pod
                 return

@@ -128,8 +128,13 @@ class ExecStream:
         self._sock.close()
 
     def _poll_once(self) -> bool:
-        """Run one poll iteration; return False when finished. Raises OSError on disconnect."""
+        """Wait for I/O, and relay data once between the caller's pipes and the WebSocket.
+
+        Return False when the stream is finished or aborted. Raises OSError on disconnect. An end is not read
+        while the buffer that it fills is full.
+        """
         poll = select.poll()
+        # With an empty event mask, poll still reports that the other end of a pipe was closed.
         poll.register(self._abort_read_fd, 0)
         can_receive = _buffered_bytes(self._to_caller) < MAX_BUFFERED_BYTES
         if self._input >= 0 and _buffered_bytes(self._to_server) < MAX_BUFFERED_BYTES:
@@ -141,6 +146,7 @@ class ExecStream:
         mask = (select.POLLIN if can_receive else 0) | (select.POLLOUT if self._to_server else 0)
         if mask:  # otherwise a hangup during backpressure would cause a busy loop
             poll.register(self._sock, mask)
+        # TLS may hold decrypted bytes that poll does not report.
         has_buffered_data = can_receive and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
         ready = dict(poll.poll(0 if has_buffered_data else None))
         if self._abort_read_fd in ready:

@@ -49,6 +49,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
         healed = _heal_host(agents, host)
         is_unfinished = is_unfinished or healed.holder is not None or bool(healed.left)
         yield host, healed
+    # While a host may still have faults, keep the agents and the namespace's lock (the Lease).
     if is_unfinished:
         return
     agents.remove()

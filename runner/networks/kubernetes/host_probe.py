@@ -37,7 +37,11 @@ class HostProbes:
         self._probes: dict[str, tuple[ExecStream, float]] = {}
 
     def unreachable_reason(self, host: str) -> str:
-        """Return why the host is unreachable, once per failed probe, or else an empty string."""
+        """Return why the host is unreachable, once per failed probe, or else an empty string.
+
+        A probe runs a no-op command on the host in the background. Each call collects a finished probe, and
+        starts the next unless that one failed. A host's first connection attempt needs no probe.
+        """
         if host not in self._reached:
             self._reached.add(host)
             return ""

@@ -141,7 +141,10 @@ class RunnerJob:
                 raise JobEnded(f"Job {self.namespace}/{self.name} is no longer needed")
 
     def _pods(self) -> list[Json]:
-        """Return the candidates, best first. A terminating pod is still ``Running``, but is skipped."""
+        """Return the Job's pods (of this index, if set), running ones first, then pending ones.
+
+        A terminating pod is still ``Running``, but is skipped.
+        """
         pods = [
             pod
             for pod in self.cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")[0]

@@ -44,7 +44,11 @@ class ObjectWatch:
         self._stopped.set()
 
     def catch_up(self) -> None:
-        """Deliver all changes so far. A new request also replaces a connection that hangs."""
+        """Deliver all object changes up to now with a short watch request, then restart the background watch.
+
+        The new generation retires the old thread, whose connection may hang. If all attempts fail, a gap is
+        reported.
+        """
         with self._lock:
             self._generation += 1
             for attempts_left in reversed(range(_CATCH_UP_ATTEMPTS)):

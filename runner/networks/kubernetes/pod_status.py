@@ -22,7 +22,11 @@ class Obstacle(NamedTuple):
 
 
 def obstacle(pod: Json) -> Obstacle | None:
-    """Return the obstacle that the pod's status reports, if any."""
+    """Return why a pod is not running, according to its status, or None if nothing is wrong.
+
+    The result is ``final`` if waiting will not help. Among the containers' problems, a final one is
+    preferred.
+    """
     status = pod.get("status", {})
     for condition in status.get("conditions", ()):
         if (condition["type"], condition["status"]) == ("PodScheduled", "False"):

@@ -153,6 +153,7 @@ def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
     ``restartCount`` is the number of the latest instance, also while the next one waits to start.
     """
     last = _last_exit(container)
+    # Two different container IDs mean that a newer instance exists than the one that exited last.
     identities = {container.get("containerID"), last.get("containerID")} - {None}
     has_successor = "running" in container.get("state", {}) or len(identities) > 1  # it may not have started
     has_exited = bool(last) and not has_successor
@@ -199,7 +200,11 @@ def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
 
 
 def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
-    """Map node names to pods, omitting terminating pods whose replacements get new names."""
+    """Name the nodes of these pods, and return node name → pod.
+
+    A pod with a stable name, as in a StatefulSet, keeps it. Other pods are numbered within their workload
+    (``NAME-1``, ``NAME-2``, …), and are left out if they are terminating.
+    """
     present = [pod for pod in pods if pod.keeps_name or not pod.leaving]
     by_name = {pod.name: pod for pod in present if pod.keeps_name}
     slots: dict[tuple[str, str], int] = {}
@@ -210,7 +215,7 @@ def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
 
 
 def _by_age(pod: Pod) -> tuple[str, str]:
-    """Return the slot sort key: creation time, or the more stable host name for a DaemonSet."""
+    """Return the key that orders a workload's pods for numbering: by age, or by host for a DaemonSet."""
     return pod.host if pod.workload[0] == "DaemonSet" else pod.created, pod.name
 
 

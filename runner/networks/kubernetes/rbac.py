@@ -125,6 +125,7 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
 
 def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy``."""
+    # A user who can bind the trial role gets these permissions in each trial's namespace.
     in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_network_permissions(mechanism))
     yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), "")
     yield from _missing_permissions(cluster, TO_DEPLOY_FOR_AGENTS, agents)
@@ -140,10 +141,12 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
 
 
 def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[], str]:
-    """Bind the trial role in a new namespace, if the user needs it. Raises NetworkError.
+    """Give the user the trial role in a new namespace, if it needs that. Raises NetworkError.
 
-    Return a function that describes a permission until the API server has applied the binding.
+    Return a function to poll: it describes a missing permission until the API server has applied the role
+    binding, and then returns an empty string.
     """
+    # Two of the role's permissions serve as a sample of all.
     needed = [_RELEASE_RECORDS, _IN_TRIAL[0]]
     if not any(_missing_permissions(cluster, needed, namespace)) or not _can_bind(cluster, agents):
         return lambda: ""  # an administrator, or an account with the cluster-wide rules of an earlier version
@@ -153,11 +156,13 @@ def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[]
 
 def missing_for_helm(cluster: Cluster, agents: str) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy.helm``."""
+    # A user who can bind the trial role gets these permissions in each trial's namespace.
     return _missing_permissions(cluster, () if _can_bind(cluster, agents) else FOR_HELM, "")
 
 
 def require_for_helm(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
+    # A user who can bind the trial role gets this permission in each trial's namespace.
     for denial in _missing_permissions(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
         raise NetworkError(
             f"{denial}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
@@ -261,6 +266,7 @@ def manifests(
             "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name
         )
         in_trial = (*_IN_TRIAL, *FOR_HELM, *_network_permissions(mechanism))
+        # Only the role: each trial binds it in its own namespace.
         objects += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
         objects += trial_access.admission_policy(name, ACCOUNT, agents)
         objects += _role_and_binding(

@@ -87,6 +87,7 @@ class PodWatcher:
             self._assign_pod(pod, is_deleted=is_deleted)
             return
         previous, self._nodes[name] = self._nodes[name], pod
+        # The node has lost its pod. A spare pod, which a rollout started early, may now take its place.
         if (is_deleted or pod.leaving) and name not in self._lost:
             self._lost.append(name)
             for spare in list(self._spare.values()):

@@ -43,7 +43,10 @@ class Caller:
         self._timeout_s = self._call_started_at = self._link_s = 0.0
 
     def call(self, params: Any, timeout_s: float) -> Outcome:
-        """Call the method and return the outcome. Raises InvalidQuery."""
+        """Call the gRPC method and return the outcome. Raises InvalidQuery.
+
+        If a reused channel turns out to be broken, the call is repeated once on a new channel.
+        """
         with self._lock:
             self._timeout_s = timeout_s
             while True:
@@ -132,10 +135,12 @@ class Caller:
         code, details = error.code().name, error.details() or ""
         overrun_s = time.monotonic() - self._call_started_at - self._timeout_s
         if code == "DEADLINE_EXCEEDED" or (code == "CANCELLED" and overrun_s >= 0):
+            # ``link_s`` is the tunnel's total time spent waiting for the agent.
             runner_delay_s = max(tunnel.link_s - self._link_s, overrun_s)
             return {"why": RELAY_LATE if runner_delay_s > self._timeout_s / 2 else "timeout"}
         if code == "RESOURCE_EXHAUSTED" and "larger than max" in details:
             return {"why": "too large"}
+        # If the tunnel has closed, its reason is the cause.
         if tunnel.why:
             return {"why": tunnel.why}
         if code == "UNAVAILABLE" and tunnel.name in details:

@@ -62,7 +62,12 @@ class GrpcTranslator:
         self._amending = threading.Lock()
 
     def request(self, do: str, fields: Mapping[str, Any], within_s: float) -> Any:
-        """Send a request that may involve gRPC queries, and return its reply. Raises LinkError."""
+        """Send a request of type ``do`` to the agents, with its gRPC queries serialized. Raises LinkError.
+
+        ``fetch`` runs queries once. ``amend`` changes polled queries, and ``heights`` sets the block heights
+        that they ask for; both address queries by key in ``fields["of"]``. Any other request replaces the
+        polled queries. Return the agents' reply.
+        """
         if do == "fetch":
             return self._fetch(fields, within_s)
         if do == "amend":
@@ -76,7 +81,10 @@ class GrpcTranslator:
         return self._send(do, {**fields, "fetch": self._register(fields.get("fetch") or ())}, within_s)
 
     def _register(self, entries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-        """Replace the polled gRPC queries; return the entries for the agent, with serialized requests."""
+        """Replace the polled gRPC queries; return the entries for the agent, with serialized requests.
+
+        A query's ``service`` converts between JSON and protobuf.
+        """
         polled: dict[str, _Polled] = {}
         agent_entries: list[Mapping[str, Any]] = []
         for entry in entries:
@@ -86,6 +94,7 @@ class GrpcTranslator:
                 if schema is not None:
                     with suppress(InvalidQuery):  # reported with the first sample
                         query.service = Service(entry["grpc"], schema, {}, None)
+                # Without a descriptor set, reuse the previous query's types until they are reloaded.
                 elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
                     query.service, query.is_stale = self._polled[key].service, True
                 query.received = self._polled.get(key, query).received  # for a sample that is on its way
@@ -110,7 +119,11 @@ class GrpcTranslator:
         return {**change, **self._request_fields(self._polled[key])}
 
     def _request_fields(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
-        """Return the fields that carry the request. Without a message, the agent only connects."""
+        """Return the fields that give the agent a polled query's serialized gRPC request.
+
+        ``message`` is None, so that the agent only connects, while the protobuf types or a parameter (a fact
+        or the block height) are missing, or if the request cannot be serialized.
+        """
         if polled.service is None or polled.entry.get("pending") or (polled.is_template and height is None):
             return {"message": None}
         params = polled.entry.get("post")
@@ -126,10 +139,12 @@ class GrpcTranslator:
         """Return a sample with its gRPC responses as JSON. Never waits, so a link's reader may call it."""
         answers, bodies = dict(sample.get("answers", {})), dict(sample.get("bodies", {}))
         for key, polled in self._polled.items():
+            # A node with a new process (``born``) may have other protobuf types.
             polled.is_stale |= polled.entry["node"] in sample.get("born", ())
             if key in bodies:
                 polled.received, polled.decoded_by = bodies[key], None
                 bodies[key] = ""
+            # The outcome is True for a response, or else the reason for the failure.
             outcome = answers.get(key)
             if outcome == SCHEMA_PENDING:
                 answers[key] = polled.error
@@ -174,10 +189,12 @@ class GrpcTranslator:
         was_stale, polled.is_stale = polled.is_stale, False
         try:
             service = self._service(polled.entry, files, lambda: REFLECTION_TIMEOUT_S)
+            # Convert a response and a request once, so that reflection loads every type that they use.
             with suppress(InvalidQuery):  # reported when the message is converted again
                 if received:
                     service.body(received)
                 service.request(substitute_height(polled.entry.get("post"), 0))
+            # Without ``fetch``, later conversions never wait for the node.
             service.fetch, polled.service = None, service
             if self._polled.get(key) is polled:
                 self.request("amend", {"of": {key: {}}}, LINK_GRACE_S)
@@ -192,11 +209,13 @@ class GrpcTranslator:
     # -- single calls
 
     def _service(self, entry: Mapping[str, Any], files: Files, time_left: Callable[[], float]) -> Service:
-        def fetch(change: Mapping[str, Any]) -> Mapping[str, Any]:
-            """Create the converter for a query.
+        """Create the JSON/protobuf converter for the gRPC query ``entry``.
 
-            ``time_left`` gives the timeout of each request to the node.
-            """
+        ``files`` holds descriptors that are already loaded. ``time_left`` gives the timeout of each request
+        to the node.
+        """
+
+        def fetch(change: Mapping[str, Any]) -> Mapping[str, Any]:
             timeout_s = max(time_left(), MIN_TIMEOUT_S)
             gets = [{**entry, **change, "post": None, "pending": None}]
             replies = self._send("fetch", {"gets": gets, "timeout": timeout_s}, timeout_s + LINK_GRACE_S)
@@ -205,7 +224,11 @@ class GrpcTranslator:
         return Service(entry["grpc"], self._schema(entry), files, fetch)
 
     def _fetch(self, fields: Mapping[str, Any], within_s: float) -> dict[str, Any]:
-        """Run each gRPC call in a thread of its own, so that a silent node delays no other."""
+        """Run a ``fetch`` request's queries once, and return their responses by key.
+
+        Each gRPC call has its own thread, so that a silent node delays no other. Queries that still lack a
+        parameter (``pending``) go to the agent with the non-gRPC ones.
+        """
         grpc_queries = [entry for entry in fields["gets"] if "grpc" in entry and not entry.get("pending")]
         other_queries = [entry for entry in fields["gets"] if "grpc" not in entry or entry.get("pending")]
         with ThreadPoolExecutor(len(grpc_queries) + 1, thread_name_prefix="grpc") as pool:
@@ -219,7 +242,10 @@ class GrpcTranslator:
             return {**replies, **{key: future.result() for key, future in futures.items()}}
 
     def _call(self, entry: Mapping[str, Any], timeout_s: float) -> dict[str, Any]:
-        """Make one call, with the types of an observer of the same method if they are current."""
+        """Make one gRPC call, and return the response with a JSON body, or an error response.
+
+        It reuses the protobuf descriptors of a polled query of the same method, if they are current.
+        """
         matching_queries = (
             query
             for query in self._polled.values()
@@ -255,5 +281,5 @@ def _error_response(error: Exception) -> dict[str, Any]:
 
 
 def _failure_text(response: Mapping[str, Any]) -> str:
-    """Format a failed response as in a sample."""
+    """Format a failed response as ``status CODE: REASON``, leaving out a part that is missing."""
     return ": ".join(filter(None, (response["status"] and f"status {response['status']}", response["why"])))

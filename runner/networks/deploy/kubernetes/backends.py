@@ -66,7 +66,7 @@ class NamespaceBackend(Backend):
         return {"namespace": self.name}
 
     def driver(self, network: Network, default: Callable[..., FoundDriver]) -> FoundDriver:
-        """Construct the driver, which also replaces nodes, because it tracks their pods."""
+        """Construct the driver for the deployed pods. It tracks them, so it also replaces nodes."""
         self._driver = DeployedPods(network, folder=str(self.folder))
         return self._driver
 
@@ -164,6 +164,7 @@ class NamespaceBackend(Backend):
         self._errors.hide_secrets(checked_objects)
         for stage in filter(None, objects.stages(checked_objects)):
             kind = stage[0]["kind"]
+            # A Helm hook that runs a pod is a stage of its own, and must complete before the next stage.
             is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
             resource_version = (
                 self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
@@ -212,7 +213,11 @@ class NamespaceBackend(Backend):
         return {(row[0], row[2]): row[1] == "true" for row in rows if len(row) == 3}
 
     def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
-        """Return labelled copies of the installed objects, or of the delete hooks. Raises Missing."""
+        """Return copies of the rendered objects, labelled and confined to the trial's namespace.
+
+        Only the objects that an installation creates are included, or with ``delete_hooks`` only Helm's
+        delete hooks. Those in ``deploy.skip`` are left out. Raises Missing if an object cannot be confined.
+        """
         skipped, hard_coded_namespace = set(self.deploy.skip or ()), self.deploy.replace_namespace
         is_selected = objects.is_delete_hook if delete_hooks else objects.is_installed
         checked_objects = [
@@ -233,7 +238,11 @@ class NamespaceBackend(Backend):
     def _checked(
         self, rendered: Sequence[Json], resources: ApiResources, *, delete_hooks: bool = False
     ) -> list[Json]:
-        """Return the objects as they may be created in this cluster. Raises Missing."""
+        """Return the rendered objects that are to be created in the trial's namespace.
+
+        Pods of late or upgradable nodes are held: they cannot start until Seatrial sets their image. Raises
+        Missing for a kind that is cluster-scoped or unknown to the cluster.
+        """
         checked_objects = [
             manifest
             for manifest in self._confined(rendered, delete_hooks=delete_hooks)
@@ -248,7 +257,10 @@ class NamespaceBackend(Backend):
         return checked_objects
 
     def _pull(self, checked_objects: Sequence[Json], rollout: Rollout) -> dict[str, str]:
-        """Pull the images that nodes start later, so that a missing one fails before the first fault."""
+        """Pull the images that nodes start later, so that a missing one fails before the first fault.
+
+        Those are the images of late nodes and of upgrades. Return image → digest.
+        """
         digests: dict[str, str] = {}
         for group in (group for group in self.network.groups if group.waits or group.images):
             for workload in workloads.of_group(group, workloads.workloads_of(checked_objects)):
@@ -308,7 +320,10 @@ class HelmBackend(NamespaceBackend):
         yield from self._rendered
 
     def undo_record(self) -> Mapping[str, Any]:
-        """Add the release and the folder of temporary files, after checking Helm's permissions."""
+        """Return the data for ``remove``, with the Helm release and its folder of temporary files.
+
+        Raises NetworkError if the user lacks the permissions that Helm needs.
+        """
         record = super().undo_record()
         rbac.require_for_helm(self._namespace.cluster, record["agents"])
         return {**record, "release": self.deploy.release, "workspace": str(helm.workspace_of(self.name))}
@@ -382,5 +397,6 @@ class HelmBackend(NamespaceBackend):
         for metadata in (
             manifest["metadata"] for manifest in checked_objects if "name" not in manifest["metadata"]
         ):
+            # Like Kubernetes, append five random characters, within the limit of 63.
             metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
         return checked_objects

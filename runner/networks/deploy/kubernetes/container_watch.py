@@ -65,7 +65,11 @@ class ContainerWatch:
             raise
 
     def settle(self, backend: Backend, *, is_deployed: bool) -> None:
-        """Record the state at the end of the run. After a complete deployment, first wait for the tasks."""
+        """Record the containers that have not started, or whose task still runs, at the end of the run.
+
+        First wait for them, up to their time limits. If the deployment is incomplete (not ``is_deployed``),
+        only process the pending changes of pods and Jobs.
+        """
         settle_start = time.monotonic()
         self._catch_up()
         if not is_deployed:
@@ -80,7 +84,11 @@ class ContainerWatch:
         self._quiet_until = settle_start + _QUIET_S
 
     def begin_teardown(self) -> None:
-        """Count only earlier exits from now on. A pod's final status has those not yet reported."""
+        """Mark the start of the teardown, after which container exits are no longer failures.
+
+        First wait out the quiet period after the run, so that timestamps in whole seconds show which exits
+        came earlier.
+        """
         time.sleep(max(0.0, self._quiet_until - time.monotonic()))
         with self._lock:
             self._teardown.begin()
@@ -94,6 +102,7 @@ class ContainerWatch:
     def close(self) -> None:
         """Record the last changes, and stop watching."""
         self.stop()
+        # This is set only if ``settle`` ran on a complete deployment.
         if self._quiet_until:
             self._catch_up()
 

@@ -17,7 +17,7 @@ class DeleteHooks:
         self._objects: dict[str, Json] = {}
 
     def update(self, item: Json) -> None:
-        """Record a version from after the start of the teardown."""
+        """Store the latest state of a Job or pod that changed after the teardown began."""
         self._objects[item["metadata"]["uid"]] = item
 
     def has_created(self, pod: Json) -> bool:

@@ -113,7 +113,10 @@ class DeployedPods(KubernetesDriver):
         return self._images.get(node) or initial_image.removesuffix(pods.HELD)
 
     def _apply_image(self, node: str, pod: Json) -> None:
-        """Change the image in place, which keeps the pod's address and volumes."""
+        """Set a node's pod to the image that the node must run. This keeps the pod's address and volumes.
+
+        It also removes the ``HELD`` suffix, which keeps a pod from starting.
+        """
         current = workloads.node_container(group_of(self.network, node), pod)["image"].removesuffix(pods.HELD)
         rollout.set_images(self.installation.namespace, pod, current, self._image_of(node) or current)
 
@@ -136,7 +139,11 @@ class DeployedPods(KubernetesDriver):
         return bool(digest) and digest.rpartition(":")[2] == expected.rpartition(":")[2]
 
     def _wipe(self, node: str, pod: Json) -> Replacement:
-        """Delete a pod and its own claims, and recreate those that no controller recreates."""
+        """Wipe a node's data by deleting its pod and the PersistentVolumeClaims that only it uses.
+
+        Objects that no controller recreates are created again from the manifests. The result says whether all
+        data is gone.
+        """
         namespace, name = self.installation.namespace, pod["metadata"]["name"]
         manifests = {title(manifest): manifest for manifest in self.installation.objects}
         owner_spec = manifests.get("/".join(pods.read(pod).workload), {}).get("spec", {})
@@ -159,8 +166,9 @@ class DeployedPods(KubernetesDriver):
         return result
 
     def _wait_until_gone(self, kind: Kind, deleted: Json) -> None:
+        """Wait until a deleted object no longer exists. A new object of the same name does not count."""
+
         def pending() -> str:
-            """Wait until a deleted object no longer exists. A new object of the same name does not count."""
             current = self._cluster.find(kind, deleted["metadata"]["name"], self._namespace)
             remains = current and current["metadata"]["uid"] == deleted["metadata"]["uid"]
             return f"{title(deleted)} is still terminating" if remains else ""
@@ -188,7 +196,10 @@ class DeployedPods(KubernetesDriver):
             )
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Describe the node's present state, which an agent on a new host does not know."""
+        """Describe a node for its agent, including whether it has started and which version it runs.
+
+        An agent on a new host would not know either.
+        """
         described = super()._described(node)
         # A late node's network namespace exists already, so faults apply from its first packet.
         if node.name in self._not_started:
@@ -218,7 +229,11 @@ class DeployedPods(KubernetesDriver):
             self._on_event({"event": "started", **started, **({"version": version} if version else {})})
 
     def _changed(self, name: str, pod: pods.Pod | None) -> None:
-        """Release a held replacement pod with the node's image, then notify the agents."""
+        """Handle a change of a node's pod (None: deleted), and notify the agents.
+
+        A replacement pod that is held, meaning that it has a placeholder image, first gets the node's current
+        image, unless the node is yet to start.
+        """
         if pod and pod.is_held and not pod.leaving and name not in self._not_started:
             try:
                 self._apply_image(name, self._cluster.get(PODS, pod.name, self._namespace))
@@ -226,5 +241,6 @@ class DeployedPods(KubernetesDriver):
                 self._on_event({"event": "driver_error", "text": f"{name} could not be restarted: {error}"})
         with self._pod_change_lock:
             stays_on_host = pod is None or pod.host == self.link.host_of(name)
+            # Hand a node over to another host only once its containers exist and its wipe has ended.
             if stays_on_host or (pod and pod.containers and name not in self._replacing):
                 super()._changed(name, pod)

@@ -201,7 +201,11 @@ def is_delete_hook(one: Json) -> bool:
 
 
 def stages(objects: Sequence[Json]) -> list[list[Json]]:
-    """Group plain manifests in creation order. Those that came from a chart may have hook annotations."""
+    """Split manifests into stages that are created one after another.
+
+    Each of Helm's pre-install hooks is a stage. Then come all ordinary objects, with those that run pods
+    last, and then each post-install hook.
+    """
 
     def hook_stages(event: str) -> list[list[Json]]:
         return [

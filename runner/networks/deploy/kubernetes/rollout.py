@@ -143,8 +143,12 @@ class Rollout:
         return pods.read(pod).images["pull"][1]
 
     def _wait(self, pending: Callable[[list[Json]], str]) -> None:
+        """Poll the pods until ``pending`` returns an empty string instead of a reason to wait.
+
+        A pod's own obstacle, or else the last warning event, explains a timeout. Raises NetworkError.
+        """
+
         def poll() -> str:
-            """Poll the pods until ``pending`` no longer describes anything to wait for."""
             causes = self._poll()
             if not (waiting := pending(self._pods)):
                 return ""
@@ -155,7 +159,7 @@ class Rollout:
             self._namespace.wait(poll, self._meanwhile)
 
     def _poll(self) -> list[str]:
-        """Fetch the pods, release those that may start, and return their temporary obstacles."""
+        """Fetch the pods, start those that need not be held back, and describe why any are not running."""
         self._pods = self._namespace.pods()
         return list(filter(None, map(self._release_and_check, self._pods)))
 
@@ -187,7 +191,11 @@ class Rollout:
         return [text for text in events if pods.HELD not in text and "InvalidImageName" not in text]
 
     def _release_and_check(self, item: Json) -> str:
-        """Release a held pod unless its node starts late; return its temporary obstacle, if any."""
+        """Start a pod that Seatrial held back, unless its node starts late; describe why it is not running.
+
+        Return an empty string if nothing is wrong. Raises NetworkError if waiting will not help, except for
+        crashes of a Job or of a container in ``may_fail``.
+        """
         pod = pods.read(item)
         if pod.is_held and not any(
             group.waits and pods.matching([pod], group.find) for group in self._groups
@@ -234,7 +242,10 @@ def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") ->
 
 
 def check(namespace: Namespace, pod: Json, *, allow_crashes: bool = False) -> str:
-    """Describe a pod's temporary obstacle, if it has one. Raises NetworkError for a final one."""
+    """Describe why a pod is not running yet, or return an empty string if nothing is wrong.
+
+    Raises NetworkError if waiting will not help, unless the cause is a crash and ``allow_crashes`` is set.
+    """
     cause = obstacle(pod)
     if cause and cause.final and not (allow_crashes and cause.crashed):
         raise NetworkError(explain(namespace, pod))

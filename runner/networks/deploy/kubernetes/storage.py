@@ -14,11 +14,10 @@ _NOT_PERSISTENT = {"emptyDir", "ephemeral", "configMap", "secret", "projected", 
 def plan_wipe(
     pod: Json, everyone: Sequence[Json], renewable: Collection[str]
 ) -> tuple[list[str], Replacement]:
-    """Return the claims to delete with the pod, and the evidence that this will give.
+    """Return the PersistentVolumeClaims to delete with a pod, and whether that wipes all of its data.
 
-    ``renewable`` lists the claims that can be created again.
-
-    ``everyone`` lists all pods of the namespace.
+    A claim is deleted only if it is in ``renewable``, meaning that it can be created again, and no other live
+    pod mounts it. ``everyone`` lists all pods of the namespace.
     """
     other_pods = [
         other
