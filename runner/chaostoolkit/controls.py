@@ -63,11 +63,16 @@ def before_experiment_control(
     configuration: dict[str, Any] | None = None,
     secrets: dict[str, Any] | None = None,
 ) -> None:
-    """Start the network and wait for its steady state; interrupt the experiment on failure."""
+    """Start the network and wait for its steady state; interrupt the experiment on failure.
+
+    Without ``scenario``, use an existing network. ``network.missing`` is the error that actions and probes
+    raise until the network is ready, and ``network.found`` is an existing network's run directory.
+    """
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
     network = LiveNetwork()
     network.missing = "there is no network to experiment on"  # never fall back to another network
+    # The experiment's method has not started yet.
     network.method = "ahead"
     network_client.use(network)
     try:
@@ -135,6 +140,7 @@ def after_method_control(context: Experiment, **_: Any) -> None:
 def before_rollback_control(context: Experiment, **_: Any) -> None:
     """Enter the rollback phase, in which ``heal`` ends the run."""
     if (network := network_client.current_or_none()) is not None:
+        # Any value but None marks the rollback phase; it is empty if the experiment did not end early.
         network.over = _early_end_reason()
         network.evaluate_remaining()
 
@@ -164,6 +170,7 @@ def after_activity_control(
         and "status" in state
         and (network := network_client.current_or_none()) is not None
     ):
+        # Keep the reason if the activity failed; ``broken`` returns an empty string otherwise.
         network.broken += filter(None, [experiment_results.broken(context, state)])
 
 
@@ -175,6 +182,7 @@ def after_experiment_control(context: Experiment, state: dict[str, Any] | None =
     outcome = _end_network(_early_end_reason())
     if network is not None and outcome and state is not None:
         merge_extension(state["experiment"], {"name": "seatrial", **outcome})
+        # ``is_asked``: an expectation was evaluated, or a third-party activity failed.
         experiment_results.downgrade_journal(
             state, outcome, is_asked=bool(network.answered or network.broken)
         )
@@ -192,7 +200,12 @@ def _early_end_reason() -> str:
 
 
 def _end_network(stop_reason: str) -> dict[str, Any]:
-    """Stop or detach from the experiment's network, and return the outcome for the journal."""
+    """Stop or detach from the experiment's network, and return the outcome for the journal.
+
+    ``network.child`` is the network's subprocess, or None if the experiment did not start the network.
+    ``network.missing`` is set if no network is available, and ``network.broken`` lists failed third-party
+    activities.
+    """
     network = network_client.current_or_none()
     if network is None or (network.child is None and network.missing):
         network_client.use(None)
@@ -218,7 +231,7 @@ def _end_network(stop_reason: str) -> dict[str, Any]:
 def _build_scenario(
     source: Any, method: Iterable[Activity], probes: Iterable[Activity]
 ) -> tuple[Mapping[str, Any], list[str]]:
-    """Return the experiment's scenario and errors; ``given`` is an inline scenario or a path."""
+    """Return the experiment's scenario and errors; ``source`` is an inline scenario or a path."""
     if not isinstance(source, Mapping):
         loaded = load(str(source))
         for line in loaded.notes:
@@ -236,6 +249,7 @@ def _method_activities(
     for activity in _substitute(experiment.get("method", ()), configuration, secrets):
         arguments = activity["provider"]["arguments"] or {}
         if _is_dry(activity, experiment, "actions"):
+            # Note that a dry run skips a Seatrial action, and the skipped step's name (``undone``).
             network.dry = network.dry or func_of(activity).startswith("actions.")
             network.undone |= {arguments["name"]} if "name" in arguments else set()
             arguments = {k: v for k, v in arguments.items() if k not in ("at", "when", "within")}

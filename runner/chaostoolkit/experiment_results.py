@@ -148,6 +148,7 @@ def merge_outcome(
         for result_verdict in CODES
     }
     for verdict, code in CODES.items():
+        # ``CODES`` is ordered worst first, and only "held" has the exit code 0.
         if code and reasons_by_verdict[verdict]:
             outcome = "violated" if verdict == "violated" else "inconclusive"
             return {**over, "verdict": outcome, "exit_code": code, "reasons": reasons_by_verdict[verdict]}

@@ -108,6 +108,7 @@ class LiveNetwork:
 
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
+        """Raise Chaos Toolkit's ActivityFailed if no network is available, or a control request fails."""
         from chaoslib.exceptions import ActivityFailed
 
         if self.missing:
@@ -150,12 +151,17 @@ class LiveNetwork:
                 for result in self.results.values()
                 if result == experiment_results.NOTHING_INJECTED
             ]
+            # ``failed`` and ``broken`` hold the failures of Seatrial's actions and of third-party activities.
             failed = list(dict.fromkeys([*self.failed, *self.broken, *not_injected]))
+            # The experiment ended normally without evaluating its hypothesis after the method.
             skipped = not (why or failed or self.answered)
             self.child.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
     def evaluate_remaining(self) -> None:
-        """Evaluate the expectations that a continuous hypothesis checked too early."""
+        """Evaluate the expectations that a continuous hypothesis checked too early.
+
+        This applies only if the experiment started the network (``child``) and did not end early (``over``).
+        """
         if self.continuous and self.child is not None and not self.over:
             for expectation in self.expected:
                 if expectation not in self.answered and "before" not in expectation:
@@ -176,12 +182,14 @@ class LiveNetwork:
 
     @property
     def _owner_fields(self) -> dict[str, Any]:
+        """The request fields that identify this experiment to an existing network; else empty."""
         return {} if self._session is None else {"whose": self._session.whose}
 
     def inject(self, step: Mapping[str, Any]) -> Answer:
         """Inject a step, wait until it is active, and return its targets and start time."""
         self.begin()
         name = str(step.get("name") or "")
+        # A step that was scheduled in advance needs no further request.
         if self.announced.get(name) == step:
             del self.announced[name]
         else:
@@ -203,7 +211,11 @@ class LiveNetwork:
         return dict(self.ask("await", step=moment, since_s=self._method_start_s))
 
     def heal(self) -> Answer:
-        """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
+        """Heal active faults. During rollbacks, end the whole run if the experiment owns it.
+
+        ``missing`` is set if there is no network, ``child`` if the experiment started it, and ``over`` once
+        the rollbacks have begun.
+        """
         if self.missing:
             return {"healed": []}
         if self.child is not None and self.over is not None:
@@ -234,6 +246,7 @@ class LiveNetwork:
             result = experiment_results.fault_verification(
                 self._await_verdict(None, lambda v: all(map(is_proved, v.faults)))
             )
+            # A failed third-party activity may have been a fault that never took effect.
             if self.broken and result["verdict"] == "held":
                 result |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
         return self._record_result(None, result)
@@ -245,16 +258,19 @@ class LiveNetwork:
         """
         if self.failed:
             return {"verdict": "unknown", "reason": "; ".join(self.failed)}
+        # A dry run skipped the steps that the expectation refers to, or all steps.
         if step_names & self.undone or (self.dry and not self.injected):
             return None if is_steady_state else dict(experiment_results.DRY)
         if self.injected:
             return None
+        # No fault has been injected. Note whether this probe (``key``) has been called before.
         is_repeat, self._probes_before_faults = (
             key in self._probes_before_faults,
             self._probes_before_faults | {key},
         )
         if self.method == "over":
             return dict(experiment_results.NOTHING_INJECTED)
+        # Without Seatrial's control, the method's phase is unknown, and it may already be over.
         if self.method == "" and (self.begun or is_repeat):
             return dict(experiment_results.METHOD_STATE_UNKNOWN)
         return None if is_steady_state else dict(experiment_results.NOT_DUE)
@@ -267,6 +283,7 @@ class LiveNetwork:
         self.results.pop(label, None)
         if result["verdict"] != "not due" and (expectation is None or "before" not in expectation):
             self.answered.append(expectation)
+        # Keep the result unless it held and the run's own verdict covers the expectation anyway.
         is_known = expectation is None or expectation in [*self.expected, *self._extra_expectations]
         if result["verdict"] != "not due" and not (is_known and result["verdict"] == "held"):
             self.results[label] = result
@@ -304,6 +321,7 @@ class LiveNetwork:
         """
         has_logged, next_check_at = False, 0.0
         while True:
+            # The response has the window's closing time, and ``over`` if the run has ended.
             response = self.ask("expect", expect=expectation)
             scenario = load(response["scenario"], file="the experiment").scenario
             assert scenario is not None  # the network has already validated it

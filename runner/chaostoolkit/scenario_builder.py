@@ -60,6 +60,7 @@ def scenario_of(
         **{key: value for key, value in network.items() if key not in ("timeline", "expect")},
         RESOLVED: {"folder": ".", **network.get(RESOLVED, {})},
         "timeline": schedulable,
+        # Omit expectations that refer to an omitted step, or to "faults" if no step remains.
         "expect": [
             expectation
             for _, expectation in expectations

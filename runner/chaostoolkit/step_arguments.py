@@ -33,7 +33,10 @@ def argument_name(key: str) -> str:
 
 
 def available_faults() -> Mapping[str, type[Fault]]:
-    """Return the faults offered as actions, excluding activities, which the toolkit runs itself."""
+    """Return the faults offered as actions, excluding activities, which the toolkit runs itself.
+
+    ``Fault.beside`` marks such activities. Faults in ``TIMELINE_ONLY`` are excluded too.
+    """
     return {
         kind: fault
         for kind, fault in faults.fault.catalogue().items()
@@ -47,6 +50,7 @@ def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
     fields = {k.removesuffix("_"): escape_dollars(v) for k, v in arguments.items()}
     step = {k: v for k, v in fields.items() if k in STEP_KEYS and k != "name"}
     fault: Any = {k: v for k, v in fields.items() if k not in STEP_KEYS}
+    # ``cls.short`` is the field that the short form (``kill: n1``) sets. No fields means all nodes.
     if not fault and cls.short == "of":
         fault = "nodes"
     elif cls.short is not None and list(fault) == [cls.short] and not isinstance(fault[cls.short], Mapping):

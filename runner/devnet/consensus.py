@@ -115,6 +115,8 @@ class Consensus(Transactions):
 
         Raises ``Orphan`` if the parent is unknown. Rejections are logged, except for invalid blocks during
         sync.
+
+        ``synced`` is true if the block came from a range sync instead of gossip.
         """
         if self.ledger.knows(block.hash):
             return True
@@ -136,9 +138,11 @@ class Consensus(Transactions):
             return False
         self.out.append(Store(["b", *block.row()]))
         self.log_accepted(block, sender, now, synced=synced)
+        # Recent blocks are gossiped to peers; a new ``version`` marks that there is something to send.
         if block.layer >= self.layer - KEEP_LAYERS and not synced:
             self.recent[block.hash] = block
         self.version += 1
+        # A quorum of votes may have arrived before the block.
         pending_vote = self.pending.pop(block.hash, None)
         if pending_vote is not None:
             self.certify(pending_vote)
@@ -180,12 +184,17 @@ class Consensus(Transactions):
         if rank and phase < SLOT * (rank + 1):
             return
         self.acked = self.layer
+        # Add this node's bit (``mine``) to the bitmap of acks, and to the bitmap of nodes without a vote
+        # history if it has none (``blank``).
         bits, blank = self.tally(self.layer).acks.get(head.hash, (0, 0))
         self.tally(self.layer).acks[head.hash] = (bits | self.mine, blank | (self.mine if self.blank else 0))
         self.version += 1
 
     def vote(self) -> None:
-        """Cast a binding vote for blocks with a quorum of acks, storing it before it is sent."""
+        """Cast a binding vote for blocks with a quorum of acks, storing it before it is sent.
+
+        ``mine`` is this node's bit in vote bitmaps. Raising ``version`` makes the core gossip the new tally.
+        """
         source = self.ledger.justified
         for target in self.candidates():
             if not self.remembers(target) or not self.may_vote(target, source):
@@ -201,7 +210,12 @@ class Consensus(Transactions):
             self.certify(Vote(target.layer, *key, votes[key]))
 
     def remembers(self, target: Block) -> bool:
-        """Return whether the node knows enough of its vote history to vote, recovering it if possible."""
+        """Return whether the node knows enough of its vote history to vote, recovering it if possible.
+
+        A node is ``blank`` after its first start or a lost disk. It may vote once it has seen fresh votes
+        from a third of the stake (the bitmap ``recalled``), or if a quorum is blank too. It then stores lower
+        bounds for its next vote's layer and source.
+        """
         if not self.blank:
             return True
         _, blank = self.tally(target.layer).acks.get(target.hash, (0, 0))
@@ -214,7 +228,12 @@ class Consensus(Transactions):
         return True
 
     def merge_ack(self, ack: Ack, link: PeerLink, now: Now) -> None:
-        """Merge a peer's acks into the tally."""
+        """Merge a peer's acks into the tally.
+
+        Acks are bitmaps of nodes: ``everybody`` masks out invalid bits, and ``blank`` marks the nodes without
+        a vote history. Acks of old or future layers are ignored, as are further targets beyond
+        ``SETS_A_LAYER``.
+        """
         if not self.layer - KEEP_LAYERS <= ack.layer or self.is_future(ack.layer, now):
             return
         acks = self.tally(ack.layer).acks
@@ -234,6 +253,7 @@ class Consensus(Transactions):
         """Merge a peer's votes into the tally. For old layers, accept only a complete quorum."""
         if self.is_future(vote.layer, now):
             return
+        # ``everybody`` has one bit for each node, and so masks out invalid bits.
         received = vote.bits & self.everybody
         if vote.layer < self.layer - KEEP_LAYERS:
             if self.has_quorum(received):
@@ -247,6 +267,7 @@ class Consensus(Transactions):
         if previous | received != previous:
             votes[key] = previous | received
             self.version += 1
+            # Count fresh votes of other nodes, which a node that lost its vote history needs before voting.
             if self.recall_after is not None and vote.layer > self.recall_after:
                 self.recalled |= votes[key] & ~self.mine
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
@@ -336,6 +357,7 @@ class Consensus(Transactions):
             for block_hash, block in self.recent.items()
             if layer - KEEP_LAYERS <= block.layer <= layer + KEEP_LAYERS
         }
+        # Prune the records of which tallies (``known``) and blocks (``has``) each peer already has.
         for link in self.links.values():
             link.known = {key: bits for key, bits in link.known.items() if key[1] in self.tallies}
             if len(link.has) > 512:

@@ -81,7 +81,11 @@ class Core(Consensus):
     # -- events --
 
     def handle(self, now: Now, event: Event) -> list[Action]:
-        """Process an event and return the actions to perform, in order."""
+        """Process an event and return the actions to perform, in order.
+
+        After every event, ``follow`` updates the mempool for the current head. Handlers queue actions in
+        ``out``.
+        """
         if isinstance(event, Accepted):
             self.on_accepted(event.link, now)
         elif isinstance(event, Dialled | Closed | Received):
@@ -91,6 +95,7 @@ class Core(Consensus):
         elif isinstance(event, Submitted):
             self.on_submitted(event.transaction)
         else:
+            # A tick: maintain the peer connections, propose and vote, and request missing blocks.
             self.tend(now)
             self.decide(now)
             self.catch_up(now)
@@ -103,6 +108,7 @@ class Core(Consensus):
         return outgoing
 
     def _on_link(self, link: PeerLink, event: Dialled | Closed | Received, now: Now) -> None:
+        """Handle an event of an existing peer connection: established, closed, or a frame received."""
         if isinstance(event, Dialled):
             self.on_dialled(link, now)
         elif isinstance(event, Closed):
@@ -115,6 +121,7 @@ class Core(Consensus):
 
     def on_frame(self, link: PeerLink, frame: Frame, now: Now) -> None:
         """Handle a frame, which holds all messages that a peer sent in one tick."""
+        # The peer has reached its peer limit, and sent other nodes' addresses instead.
         if frame.full:
             self.learn(frame.peers)
             self.drop(link, now, quiet=True)
@@ -143,13 +150,16 @@ class Core(Consensus):
             self.merge_ack(ack, link, now)
         for vote in frame.votes:
             self.merge_vote(vote, link, now)
+        # The peer requests the chain from this height; the next flush sends it.
         if frame.want is not None:
             link.wanted = frame.want
 
     def on_up(self, link: PeerLink, now: Now) -> None:
         """Reset the gossip state of a link that has come up, so that everything is sent again."""
         link.version = -1
+        # ``news`` holds the transactions that are still to be sent to the peer.
         link.news = dict(self.pool)
+        # A node without a vote history counts only the votes of layers after its first connection.
         if self.recall_after is None:
             self.recall_after = self.layer + 1
 
@@ -225,7 +235,11 @@ class Core(Consensus):
     # -- sending --
 
     def flush(self, link: PeerLink, now: Now, *, pinging: bool) -> None:
-        """Send the peer its pending messages in one frame."""
+        """Send the peer its pending messages in one frame.
+
+        With ``pinging``, include a ping if one is due. Queued transactions (``news``) are added only to a
+        frame that is sent anyway.
+        """
         if not link.greeted or link.id not in self.links:
             return
         frame = Frame()
@@ -244,14 +258,14 @@ class Core(Consensus):
     def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
         """Add what the peer lacks to a frame: addresses, a requested range, blocks, the head and tallies."""
         if link.announced_peers < len(self.learnt):
-            frame.peers = {
-                block_hash: self.addresses[block_hash] for block_hash in self.learnt[link.announced_peers :]
-            }
+            frame.peers = {name: self.addresses[name] for name in self.learnt[link.announced_peers :]}
             link.announced_peers = len(self.learnt)
+        # The peer requested the chain from the height ``wanted``.
         if link.wanted is not None:
             frame.range = portion(self.ledger.line(link.wanted, BATCH))
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
             link.wanted = None
+        # ``version`` counts changes to blocks and tallies; the link has the value that was last sent.
         if link.version == self.version:
             return
         is_first_frame, link.version = link.version < 0, self.version

@@ -241,7 +241,7 @@ def _from_dict(fields: dict[str, Any]) -> Frame:
         peers = fields["peers"]
         if type(peers) is not dict or len(peers) > 4096:
             raise Malformed("not a list of peers")
-        frame.peers = {_text(block_hash): _text(address) for block_hash, address in peers.items()}
+        frame.peers = {_text(name): _text(address) for name, address in peers.items()}
     frame.blocks = [read_block(row) for row in _list(fields.get("blocks", []))]
     frame.acks = [ack(row) for row in _list(fields.get("acks", []))]
     frame.votes = [vote(row) for row in _list(fields.get("votes", []))]

@@ -58,7 +58,7 @@ class Transactions(Peering):
             self.hold([key])
 
     def on_transactions(self, link: PeerLink, keys: list[str]) -> None:
-        """Add a peer's gossiped transactions to the pool."""
+        """Add a peer's gossiped transactions to the pool (``hold``); do not send them back (``spare``)."""
         if len(self.pool) < GOSSIP_POOL_LIMIT:
             self.hold(key for key in keys if self.is_new(key))
         self.spare(link, keys)

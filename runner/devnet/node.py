@@ -129,6 +129,7 @@ class Node:
     # -- sockets --
 
     def _receive(self) -> None:
+        """Handle the ready peer sockets: accept new connections, and serve existing ones."""
         for fd, event in self._epoll.poll(0, 256):
             if fd == self._listener.fileno():
                 self._accept()
@@ -138,6 +139,7 @@ class Node:
                 self._handle_socket(connection, event)
 
     def _accept(self) -> None:
+        """Accept up to 32 waiting peer connections, and report each to the core."""
         for _ in range(32):
             try:
                 sock, _ = self._listener.accept()
@@ -156,6 +158,7 @@ class Node:
 
     def _handle_socket(self, connection: _Connection, event: int) -> None:
         """Handle a peer socket's readiness: finish connecting, or else write and read."""
+        # ``standing`` is false while a non-blocking connect is in progress.
         if not connection.standing:
             if connection.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._on_connection_lost(connection)
@@ -231,6 +234,7 @@ class Node:
                 self._forget(self._connections[action.link])
 
     def _send(self, action: Send) -> None:
+        """Queue a frame for a peer and try to send it. Close the connection if its backlog is too large."""
         self._write_disk()  # a vote must be persisted before it is sent
         connection = self._connections.get(action.link)
         if connection is None:
@@ -243,6 +247,7 @@ class Node:
             self._flush_unsent(connection)
 
     def _dial(self, action: Dial) -> None:
+        """Start a non-blocking connection to a peer; report an immediate failure to the core as a close."""
         sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         sock.setblocking(False)
         try:

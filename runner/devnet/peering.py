@@ -136,6 +136,7 @@ class Peering:
 
     def dial(self, name: str, now: Now) -> None:
         """Start an outbound connection."""
+        # Outbound links have negative IDs, so that they never clash with those of inbound links.
         self._next_link -= 1
         link = PeerLink(self._next_link, name, outbound=True, opened=now.mono, heard=now.mono)
         self.links[link.id] = link
@@ -158,6 +159,7 @@ class Peering:
         )
 
     def _greet(self, link: PeerLink, now: Now) -> None:
+        """Send the handshake's hello, with the ping that starts the clock check."""
         config = self.config
         link.pinged = now.mono
         hello = Hello(config.name, self.network, config.address, config.version)
@@ -282,6 +284,8 @@ class Peering:
 
     def tend(self, now: Now) -> None:
         """Close dead links, dial missing peers and enforce the peer limit."""
+        # On the first tick, delay dials to lower-indexed nodes, so that two nodes do not dial each other at
+        # once.
         if self._started is None:
             self._started = now.mono
             for name in self.addresses:
@@ -297,6 +301,7 @@ class Peering:
         for name in self.missing(now):
             if self.retry.get(name, 0.0) <= now.mono:
                 self.dial(name, now)
+        # Evict the least preferred established links (``ups``) beyond the peer limit.
         while len(up_links := self.ups()) > self.config.max_peers:
             worst = max(up_links, key=lambda link: self.preferences[link.name or ""])
             self.drop(worst, now, why="replaced by a preferred peer")

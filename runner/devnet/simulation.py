@@ -123,7 +123,10 @@ class Simulation:
     # -- test interface --
 
     def start(self, *names: str) -> None:
-        """Start the named nodes (default: all) from their disks."""
+        """Start the named nodes (default: all) from their disks.
+
+        Raising ``life``, a node's incarnation number, cancels the ticks scheduled for its previous process.
+        """
         for name in names or self.names:
             machine = self.machines[name]
             machine.life += 1
@@ -261,6 +264,7 @@ class Simulation:
         heapq.heappush(self._heap, (max(t, self.t), next(self._order), action))
 
     def _schedule_tick(self, machine: Machine, t: float) -> None:
+        """Schedule a node's next tick, superseding earlier ones. ``life`` is its incarnation number."""
         machine.next_tick = t
         incarnation = machine.life
         self._schedule(t, lambda: self._tick(machine, incarnation, t))
@@ -329,6 +333,7 @@ class Simulation:
     # -- actions of the core --
 
     def _perform(self, machine: Machine, action: Action) -> None:
+        """Carry out one action of a node's core in the simulation. The last case is ``Send``."""
         if isinstance(action, Store):
             machine.disk.append(action.record)
         elif isinstance(action, Log):
@@ -342,10 +347,12 @@ class Simulation:
             self._transmit(wire, side, encode(action.frame))
 
     def _severed(self, wire: Wire) -> bool:
+        """Return whether a partition blocks either direction of a connection."""
         a, b = wire.ends
         return (a, b) in self.cuts or (b, a) in self.cuts
 
     def _dial(self, machine: Machine, action: Dial) -> None:
+        """Create a connection to an address, and schedule the attempt's arrival at the peer."""
         name = self._name_by_address.get(action.address)
         if name is None:
             return  # no node has this address, so the dial times out
@@ -364,6 +371,7 @@ class Simulation:
             self._close_link(machine, link)
             self._deliver(machine, Closed(link))
             return
+        # The peer's count of accepted connections gives its link ID; ``standing`` means established.
         peer.accepted += 1
         wire.standing, wire.link[1] = True, peer.accepted
         peer.links[peer.accepted] = (wire, 1)
@@ -400,6 +408,7 @@ class Simulation:
             self._deliver(machine, Received(link, frame))
 
     def _close_link(self, machine: Machine, link: int, *, notify_peer: bool = True) -> None:
+        """Close one end of a connection. If it was established (``standing``), send EOF to the peer."""
         wire, side = machine.links.pop(link, (None, 0))
         if wire is None:
             return

@@ -95,6 +95,7 @@ class Spawner:
             self._reap()
 
     def _drain(self) -> None:
+        """Empty the socket through which SIGCHLD wakes the poll loop."""
         with contextlib.suppress(BlockingIOError):
             while self._wake.recv(4096):
                 pass
@@ -152,6 +153,7 @@ class Spawner:
                     raise BadConfig(f"unknown bug {bug!r}; expected one of {', '.join(available)}")
 
     def _fork(self, request: dict[str, Any], namespace: int, gate: int) -> int:
+        """Fork a node and return its PID. The child first drops the spawner's signal set-up and sockets."""
         pid = os.fork()
         if pid == 0:
             signal.set_wakeup_fd(-1)

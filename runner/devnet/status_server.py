@@ -112,6 +112,7 @@ class StatusServer:
                     self._close(client)
 
     def _accept(self) -> None:
+        """Accept one client. At the connection limit, close the oldest connection to make room."""
         try:
             sock, _ = self._listener.accept()
         except OSError:
@@ -128,6 +129,7 @@ class StatusServer:
         client.sock.close()
 
     def _handle_client(self, client: _Client, event: int) -> None:
+        """Read a client's data into its buffer (``got``) and send responses; close on EOF or an error."""
         if event & select.EPOLLIN:
             data = client.sock.recv(16384)
             if not data:
@@ -166,6 +168,7 @@ class StatusServer:
             client.unsent += _response(status, value, keep=head.keep, body=head.method != "HEAD")
 
     def _send(self, client: _Client) -> None:
+        """Send queued responses; then wait to write the rest, close, or wait for the next request."""
         if client.unsent:
             with contextlib.suppress(BlockingIOError):
                 client.unsent = client.unsent[client.sock.send(client.unsent) :]
@@ -178,6 +181,7 @@ class StatusServer:
 
 
 def _response(status: int, value: Any, *, keep: bool, body: bool) -> bytes:
+    """Encode an HTTP response. ``keep`` selects keep-alive; ``body`` is false for a HEAD request."""
     text = json.dumps(value, separators=(",", ":")).encode()
     head = (
         f"HTTP/1.1 {status} {_REASONS[status]}\r\nContent-Type: application/json\r\n"

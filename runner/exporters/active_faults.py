@@ -25,7 +25,10 @@ class ActiveFaults:
         self._applied_until = -inf
 
     def feed(self, event: Event) -> None:
-        """Process one event. On a change, ``hit`` is replaced instead of mutated."""
+        """Update ``hit``, the target nodes of each active fault occurrence, from one journal event.
+
+        On a change, ``hit`` is replaced instead of mutated.
+        """
         match event["event"]:
             case "run":
                 self.occurrences, self.hit, self._healing = {}, {}, False
@@ -36,6 +39,7 @@ class ActiveFaults:
                 self._healing = True
             case "healed" if not event.get("left"):
                 self._set_active({})
+            # The agents applied the change that was scheduled for the time ``asked``.
             case "model":
                 self._applied_until = max(self._applied_until, float(event.get("asked", event["t"])))
                 if not self._healing:
@@ -49,6 +53,7 @@ class ActiveFaults:
 
     def _active_at(self, t: float) -> dict[str, frozenset[str]]:
         """Return the affected nodes of each fault occurrence that is active at time ``t``."""
+        # ``CLAIM`` marks the steps of a control trial, which inject nothing.
         faults = {
             name: occurrence
             for name, occurrence in self.occurrences.items()
@@ -66,6 +71,7 @@ def _affected_nodes(occurrence: Occurrence, t: float) -> frozenset[str] | None:
     active_intervals = [interval for interval in occurrence.intervals if _covers(interval, t)]
     if not active_intervals:
         return None
+    # An interval without ``units`` affects all the nodes that the occurrence touches.
     if any(interval.units is None for interval in active_intervals):
         return occurrence.touched
     return frozenset().union(*(interval.units or () for interval in active_intervals))

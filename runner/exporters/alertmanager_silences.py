@@ -72,6 +72,7 @@ class Silences:
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Update the silence from the events and renew it when due. Raises RetryableError, PermanentError."""
+        # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._last_batch = events
             for event in events:
@@ -108,6 +109,7 @@ class Silences:
             case "run-lost":
                 self._end([k for k in self._active_faults if k[0] == notice.run])
                 self._recovered_at += SILENCE_TTL_S  # the faults last until the agents' leases expire
+            # A fault could not be healed, so the silence must end at once.
             case "left-behind":
                 self._end([k for k in self._active_faults if k[0] == notice.run])
                 self._recovered_at = 0.0
@@ -167,6 +169,7 @@ class Silences:
         if silence["status"]["state"] != "expired":
             return silence
         self._id = ""
+        # A silence that ended earlier than requested was expired by an operator.
         self._expired_by_operator |= datetime.fromisoformat(silence["endsAt"]) < self._to_server_time(
             self._ends_at - EARLY_S
         )

@@ -82,6 +82,7 @@ class Delivery:
                 wake_after_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
                 self._record_attempt(0, _describe_error(error))
+                # ``away`` is the reason why the target is unavailable, until a retry gets through.
                 self.away = _describe_error(error)
                 self._back_off(error.after_s if isinstance(error, RetryableError) else None)
                 wake_after_s = 0.0
@@ -93,6 +94,7 @@ class Delivery:
             else:
                 self._record_attempt(len(batch))
             batch, self._backoff_s, self.away = None, FIRST_PAUSE_S, ""
+        # Close the exporter, retrying until it succeeds or the command stops waiting.
         while exporter is not None:
             if self._given_up.is_set() and time.monotonic() < self._retry_at:
                 return
@@ -105,6 +107,7 @@ class Delivery:
                     continue
                 return
             except PermanentError as error:
+                # Events that the exporter had buffered were counted as delivered, so subtract those rejected.
                 self._record_attempt(-(error.count or 0), str(error))
             except Exception as error:
                 self._record_attempt(0, str(error))

@@ -63,6 +63,7 @@ class _Run:
         """Yield the event's document, then one for each fault that began or ended."""
         if event["event"] == "run":
             self._run = event
+        # ``hit`` maps each active fault occurrence to its nodes.
         active_before, occurrences = self._faults.hit, self._faults.occurrences
         self._faults.feed(event)
         active_now = self._faults.hit

@@ -63,6 +63,7 @@ class Elasticsearch:
         """Send the batch's documents that are not yet accepted. Raises RetryableError, PermanentError,
         OSError.
         """
+        # A retry passes the same batch again, and continues with the unsent documents.
         if events is not self._last_batch:
             documents = (document for event in events for document in self._documents.of(event))
             self._unsent = [(document["event"]["id"], line(document)) for document in documents]

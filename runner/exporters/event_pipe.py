@@ -26,6 +26,7 @@ class EventPipeWriter:
 
     def send(self, events: Sequence[Event]) -> None:
         """Write events. Raises PermanentError if the parent has closed the pipe."""
+        # A retry passes the same batch again, and continues with the unwritten bytes.
         if events is not self._last_batch:
             self._last_batch = events
             self._unwritten = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)

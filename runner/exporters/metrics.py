@@ -139,6 +139,7 @@ class RunMetrics:
         if kind == "run" and event.get("run") != self.run.get("run"):
             self._reset(left=self.left)  # the next run may begin before the next scrape
             self.began = _unix_time(event)
+        # ``hit`` holds the active fault occurrences, and ``begun`` counts each step's activations.
         active_before = self.faults.hit
         self.faults.feed(event)
         for occurrence in self.faults.hit.keys() - active_before.keys():
@@ -148,6 +149,7 @@ class RunMetrics:
         elif kind == "load":
             self._count_requests(event)
         elif kind == "healed":
+            # The number of changes that could not be undone.
             self.left = len(event.get("left") or ())
         elif kind == "end":
             self.ended = _unix_time(event)
@@ -156,6 +158,7 @@ class RunMetrics:
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
                 self._reset()
+            # The time at which the run's process exited.
             self.left_at = _unix_time(event)
 
     def _reset(self, left: int | None = None) -> None:

@@ -113,12 +113,14 @@ class _Run:
         """Yield notices for the faults that began or ended since the previous event."""
         now = float(event.get("asked", event["t"])) + SLACK_S
         active, occurrences = self._faults.hit, self._faults.occurrences
+        # Ended: no longer active, and not merely between two flaps.
         for name in [
             announced
             for announced in self._announced_nodes
             if announced not in active and (self._is_healing or not _will_recur(occurrences[announced], now))
         ]:
             yield self._fault_notice(event, "fault-ended", occurrences[name], self._announced_nodes.pop(name))
+        # Began: active (``hit``) and not yet announced.
         for name, nodes in active.items():
             if name not in self._announced_nodes:
                 self._reported.add(name)
@@ -126,6 +128,7 @@ class _Run:
             self._announced_nodes[name] = self._announced_nodes.get(name, frozenset()) | nodes
         if event["event"] != "model" or self._is_healing:
             return
+        # Instantaneous faults, such as restarts, are never active and get a single notice.
         for name, occurrence in occurrences.items():
             if name not in self._reported and any(
                 interval.start == interval.end and interval.start <= now for interval in occurrence.intervals
@@ -137,6 +140,7 @@ class _Run:
         self, event: Event, kind: str, occurrence: Occurrence, affected: frozenset[str]
     ) -> Notice:
         """Build the notice that a fault began, ended or was applied, with its nodes and their hosts."""
+        # For an isolation, name only the isolated nodes, not the peers that lose their links to them.
         nodes = sorted(
             affected & set(occurrence.targets) if occurrence.kind in ("isolate", "eclipse") else affected
         )
@@ -206,6 +210,7 @@ def describe_targets(about: Mapping[str, Any]) -> str:
 
 
 def _will_recur(occurrence: Occurrence, now: float) -> bool:
+    """Return whether a fault occurrence has an active interval that starts after ``now``."""
     return any(i.start > now for i in occurrence.intervals)
 
 

@@ -51,6 +51,7 @@ class Otlp:
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Send the current metrics and the events' logs and spans. Raises RetryableError, PermanentError."""
+        # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._last_batch = events
             for event in events:
@@ -104,6 +105,7 @@ class Otlp:
 
     def _post(self, signal: str, message: otlp_json.Message) -> None:
         """Post a message unless its signal is disabled or unsupported. Raises RetryableError."""
+        # After a 404, a signal is given up only if the server has accepted something else.
         if signal in self._disabled_signals or (signal in self._unsupported and self._has_accepted_any):
             return
         try:

@@ -57,6 +57,7 @@ def pagerduty(where: str) -> Callable[[], Exporter]:
 
 
 def _event(notice: Notice, key: str, action: str, dedup_key: str, severity: str) -> Body:
+    """Build a PagerDuty event. ``key`` is the integration key, and ``dedup_key`` names the incident."""
     if len(dedup_key) > MAX_DEDUP_KEY:
         dedup_key = f"seatrial {sha256(dedup_key.encode()).hexdigest()}"
     return {

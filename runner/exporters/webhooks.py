@@ -51,11 +51,13 @@ class Webhook:
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Post the events' notices, or defer them if rate-limited. Raises RetryableError, PermanentError."""
+        # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._pending_notices += [n for event in events for n in self._notices.of(event)]
             self._last_batch = events
         if self._pending_notices and not self._unsent_bodies and (rest_s := self._pause_s()) > 0:
             return rest_s
+        # ``close`` only flushes the pending notices; the webhook stays usable.
         self.close()
         return None
 

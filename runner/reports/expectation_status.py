@@ -66,6 +66,7 @@ class ExpectationStatus:
         if self._is_over or event["event"] != "sample" or now - self._evaluated_at < self._every_s:
             return None
         self._evaluated_at = now
+        # Leave out windows that have not opened yet, and ``during`` windows that have closed.
         pending = [window for window in self._judge.pending(now) if window.state != "waits"]
         pending = [window for window in pending if (window.phase, window.state) != ("during", "closed")]
         return {
@@ -142,6 +143,7 @@ class ExpectationStatus:
             end := min(span_end for _, span_end in spans)
         ):
             spans = [(start, end)]  # a gradual fault counts once it has reached all its targets
+        # Find the agents' change that started each current span; ``done`` is when it was complete.
         changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)
         return any(change and change.done + delay_s <= now for change in changes)
 
@@ -183,6 +185,7 @@ def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
     if expectation.phase == "before":
         yield expectation
         return
+    # The key is whether the conditions await an event. A predicate with ``afterwards`` needs the run's end.
     groups: dict[bool, list[That]] = {}
     for expression in conjuncts(expectation.that):
         if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(expression)):

@@ -157,6 +157,7 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
 
 def _pending_expectations(scene: RunState, width: int, paint: Paint) -> list[str]:
     """Render the reasons why open expectations do not hold yet."""
+    # ``standing`` has the current status of each expectation; a ``settled`` one can no longer change.
     unmet = [entry for entry in scene.standing if not entry.get("settled") and entry.get("answer") != "held"]
     settled = [entry for entry in scene.standing if entry.get("settled")]
     lines = []

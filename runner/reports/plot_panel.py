@@ -133,6 +133,7 @@ def draw(
     top = frame_top + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
+    # If every value is censored, the y axis has no meaningful scale and gets no ticks.
     for tick in scale.ticks() if row.uncensored() else ():
         on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
         on.text(left - 5, scale.at(tick) + 3.5, f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k", "end")
@@ -200,6 +201,7 @@ def _draw_series(
             for end in (cell.low, cell.high):
                 if end is not None:
                     drawing.line(x - 3, scale.at(end), x + 3, scale.at(end), colour, 'stroke-width="1.3"')
+        # Mark the median (``middle``), except for a single censored trial, which has its triangle.
         if cell.middle is not None or len(cell.each) != 1:
             drawing.mark(x, height(cell.middle), style)
 
@@ -225,6 +227,7 @@ def _draw_trials(
 
     A single observed value is skipped, because it equals the median.
     """
+    # ``each`` has one value per trial (None if censored), and ``middle`` is their median.
     is_single = len(cell.each) == 1
     if is_single and cell.middle is not None:
         return

@@ -200,6 +200,7 @@ class ProgressReporter:
         lines: list[ProgressLine] = []
         # Under churn, each join and leave is reported separately.
         for claim in step.get("claims", ()) if step.get("kind") != "churn" else ():
+            # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
             if claim == "cut":
                 old, new = (self._before, self.scene.cuts) if began else (self.scene.cuts, self._before)
                 subjects: set[Any] = {
@@ -236,6 +237,7 @@ class ProgressReporter:
         for pending in list(self._proofs):
             if pending.claim != claim or pending.began is not began or subject not in pending.waits:
                 continue
+            # ``waits`` holds the pairs or nodes that have yet to confirm the fault or its heal.
             pending.waits.discard(subject)
             pending.since = max(pending.since, at or self.scene.now)
             if not pending.waits:
@@ -270,6 +272,7 @@ class ProgressReporter:
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
         """Report the first reachability scan after each state change, if any pairs should be cut."""
+        # ``scene`` is the run's current state, and ``_swept`` the commanded state of the last reported scan.
         running = [node for node in self.scene.names if self.scene.status(node) == "running"]
         confirmed, expected = self.scene.cuts.agreement(Cuts.read(event.get("reach")), running)
         if not expected or self._swept is self.scene.state:
@@ -328,6 +331,7 @@ class ProgressReporter:
     def _on_probe(self, event: Event) -> list[ProgressLine]:
         """Report a Chaos Toolkit probe whose result has changed."""
         key, met = f"probe {event.get('key')}", event.get("met")
+        # A probe initially counts as met, so its first success is not reported.
         previous, self._reported[key] = self._reported.get(key, "True"), str(met)
         if str(met) == previous:
             return []
@@ -371,6 +375,7 @@ class ProgressReporter:
             for node, answers in self.scene.answers.items()
             if answers is False and self.scene.status(node) == "running"
         }
+        # ``zero`` is the start of the timeline, and None until the steady state is reached.
         if self.scene.zero is None:
             responding = sum(responds is True for responds in self.scene.answers.values())
             total = len(self.scene.names)

@@ -68,7 +68,7 @@ def test_components_agree_with_the_graph_of_blocks(cuts):
 
 
 @given(rules)
-def test_cut_blocks_encode_exactly_which_pairs_are_cut(cuts):
+def test_grouping_nodes_into_blocks_preserves_which_directed_links_are_cut(cuts):
     model = with_cuts(cuts)
     blocks, pairs = model.cut_blocks()
     assert sorted(n for b in blocks for n in b) == sorted(NAMES)

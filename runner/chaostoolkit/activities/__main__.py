@@ -65,7 +65,10 @@ class ActivityServer:
         """Requests queued while the configuration is loading."""
 
     def serve(self) -> None:
-        """Serve requests until EOF, then kill all descendants except those kept by rollbacks."""
+        """Serve requests until EOF, then kill all descendants except those kept by rollbacks.
+
+        A fork server's ``asks`` and ``tells`` are the descriptors of its request and response pipes.
+        """
         partial_line = b""
         while True:
             ready = self._wait()
@@ -97,7 +100,11 @@ class ActivityServer:
         kill_and_reap(GONE_WITHIN_S, rollback_pids)
 
     def _wait(self) -> set[int]:
-        """Wait for readable descriptors and return them. Also resume any supervisor that was stopped."""
+        """Wait for readable descriptors and return them. Also resume any supervisor that was stopped.
+
+        These are the request pipe, the response pipes of running tasks, and those of fork servers
+        (``tells``).
+        """
         poll = select.poll()
         for descriptor in (
             self._request_fd,
@@ -116,6 +123,7 @@ class ActivityServer:
         return frozenset(self._guards | {server.pid for server in self._fork_servers.values()})
 
     def _dispatch(self, message: Message) -> None:
+        """Pass a request to its handler, or queue it while the configuration is loading."""
         if self._queued is not None:
             self._queued.append(message)
             return
@@ -183,6 +191,7 @@ class ActivityServer:
         def work() -> dict[str, Any]:
             side_effects = ImportSideEffects()
             chaoslib_adapter.check(activity)
+            # "copy": whether a fork server may preload the probe's modules.
             return {"copy": not side_effects.anything()}
 
         def on_checked(result: dict[str, Any]) -> None:
@@ -207,6 +216,7 @@ class ActivityServer:
         if responses is None:  # the fork server exited; later probes run without it
             del self._fork_servers[modules]
             self._guards -= reap()[0]
+            # ``owed`` holds the IDs of the requests that it never answered.
             responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.owed]
         for response in responses:
             self._respond(response, **response)
@@ -228,6 +238,8 @@ class ActivityServer:
             lambda: chaoslib_adapter.run(activity, self._context),
             message["within_s"],
             self._context.hide,
+            # An action's background processes survive until the server exits, and a rollback's (``keep``)
+            # indefinitely. Everything but a rollback runs at a lower priority (``yields``).
             stay=activity.get("type") != "probe",
             keep=message.get("keep", False),
             yields=not message.get("keep", False),
@@ -236,6 +248,7 @@ class ActivityServer:
 
     def _start(self, task: Task, callback: ResultCallback) -> None:
         """Start a task under a guard process; ``callback`` will receive its result."""
+        # The guard must close the server's own descriptors, including both pipes of each fork server.
         fork_server_fds = (fd for server in self._fork_servers.values() for fd in (server.asks, server.tells))
         guarded = start(
             task,
@@ -243,6 +256,7 @@ class ActivityServer:
             (self._liveness_write_fd, self._request_fd, self._response_fd, *fork_server_fds),
         )
         self._guards.add(guarded.pid)
+        # ``answer`` is the descriptor that delivers the result; writing to ``stop`` cancels the task.
         self._pending[guarded.answer] = _Pending(callback, guarded.stop)
 
     def _read_response(self, descriptor: int) -> None:
@@ -270,6 +284,7 @@ class ActivityServer:
 
 
 def _killed_result() -> dict[str, Any]:
+    """Return the failed result of an activity whose guard or fork server was killed."""
     now = time.monotonic()
     return {
         **_EMPTY_RESULT,

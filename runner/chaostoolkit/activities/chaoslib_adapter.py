@@ -80,6 +80,8 @@ def resolve_dynamic_configuration(world: ActivityContext) -> dict[str, Any]:
     """Resolve dynamic configuration values by running their probes.
 
     Raises ActivityError if a probe fails; chaoslib would continue without the value.
+
+    ``world`` holds the configuration and secrets, and the redaction function ``hide``.
     """
     from chaoslib.configuration import load_dynamic_configuration
 
@@ -151,7 +153,11 @@ def modules(activity: Mapping[str, Any]) -> list[str]:
 
 
 def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:
-    """Run an activity with its controls and evaluate its tolerance. Mutates ``activity``."""
+    """Run an activity with its controls and evaluate its tolerance. Mutates ``activity``.
+
+    ``world`` holds the configuration, secrets and redaction function (``hide``). In the result, ``met`` is
+    the tolerance's outcome and ``why`` the reason for a failure.
+    """
     from chaoslib.activity import execute_activity
     from chaoslib.control import cleanup_controls, initialize_controls
 
@@ -168,6 +174,8 @@ def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:
         return {"status": "failed", "why": reason[:MAX_REASON_CHARS]}
     output = format_output(result["output"], world.hide)
     status_error = _status_error(activity, result["output"], world.hide)
+    # An error status fails an action. For a probe it is a result, which the tolerance judges, unless the
+    # program could not be run at all.
     if status_error and (activity["type"] == "action" or _was_not_run(activity, result["output"])):
         return {"status": "failed", "output": output, "why": status_error[:MAX_REASON_CHARS]}
     met, reason = _check_tolerance(

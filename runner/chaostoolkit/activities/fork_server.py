@@ -31,6 +31,7 @@ class ImportSideEffects:
 
     def anything(self) -> bool:
         """Return whether there are extra threads, children, or connections new since construction."""
+        # reap()[1] is whether any child process remains.
         return len(os.listdir("/proc/self/task")) > 1 or reap()[1] or bool(_connections() - self._before)
 
 
@@ -55,14 +56,20 @@ class ForkServer:
     _partial_line: bytes = b""
 
     def ask(self, message: Any) -> None:
-        """Forward an activity request to the fork server."""
+        """Write a request to the fork server's pipe (``asks``).
+
+        The ID of a ``run`` request stays in ``owed`` until its response arrives.
+        """
         if message["do"] == "run":
             self.owed.add(message["id"])
         with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect
             os.write(self.asks, json.dumps(message).encode() + b"\n")
 
     def read_responses(self) -> list[dict[str, Any]] | None:
-        """Return the responses received, or None if the server has exited."""
+        """Return the responses received, or None if the server has exited.
+
+        ``tells`` and ``asks`` are the response and request pipes. Answered requests leave the set ``owed``.
+        """
         data = os.read(self.tells, _CHUNK)
         if not data:
             os.close(self.tells)

@@ -129,6 +129,8 @@ class _Guard:
         worker_pidfd = pidfd_open(worker_pid)
         response = self._wait(worker_pid, worker_pidfd, started_at + self._task.within_s)
         succeeded = response.get("status") == "succeeded"
+        # After a success, the task's background processes may outlive it: indefinitely (``keep``), or until
+        # the server exits (``stay``).
         keep_forever = self._task.keep and succeeded
         keep_until_exit = self._task.stay and succeeded and not keep_forever
         if keep_forever:
@@ -142,6 +144,7 @@ class _Guard:
         if keep_until_exit:
             self._linger()
             self._kill_process_tree(worker_pid)
+        # Log the remaining output.
         while self._output_fd in self._poll(0):
             pass
         self._output_logger.finish()
@@ -204,10 +207,12 @@ class _Guard:
 
     def _linger(self) -> None:
         """Wait until the server exits or the task has no processes left."""
+        # reap()[1] is whether any child process remains.
         while reap()[1] and self._liveness_fd not in self._poll(IDLE_S):
             pass
 
     def _kill_process_tree(self, worker_pid: int) -> None:
+        """Kill the worker's process group and all other descendants; log it if any survive."""
         with suppress(OSError):
             os.killpg(worker_pid, signal.SIGKILL)  # atomic, so no group member can escape by forking
         if not kill_and_reap(GONE_WITHIN_S):
@@ -224,6 +229,7 @@ def _describe_exit(child: int) -> str:
 
 
 def _memory_mb(pid: int) -> float:
+    """Return a process's resident memory in MiB, or 0 if it cannot be read."""
     with suppress(OSError, IndexError), open(f"/proc/{pid}/statm") as statm:
         return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / _MB
     return 0.0
@@ -233,6 +239,7 @@ def _run_worker(task: Task, response_fd: int, output_fd: int) -> NoReturn:
     """Run the task in a new session, write its response, and exit."""
     os.setsid()
     pid = os.getpid()
+    # The task must give way to the network under test.
     if task.yields:
         _lower_priority()
     for signal_number in _SIGNALS:

@@ -67,6 +67,7 @@ def kill_and_reap(within_s: float, spare: frozenset[int] = frozenset()) -> bool:
     The scan is repeated, because a process may fork during it.
     """
     deadline = time.monotonic() + within_s
+    # reap()[1] is whether any child process remains.
     while reap()[1] and descendants(os.getpid(), spare):
         kill_descendants(spare)
         if time.monotonic() > deadline:

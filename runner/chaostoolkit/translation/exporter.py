@@ -126,7 +126,10 @@ class _Export:
         return {name: value for name, value in self.scenario.parameters.items() if name in used}
 
     def control(self) -> dict[str, Any]:
-        """Build the control, which holds the resolved scenario without timeline or expectations."""
+        """Build the control, which holds the resolved scenario without timeline or expectations.
+
+        ``self.around`` holds the configuration and secrets, which the scenario's Chaos Toolkit probes need.
+        """
         excluded = ("timeline", "expect", "about", "chaostoolkit", "resolved")
         embedded = {k: v for k, v in self.resolved.items() if k not in excluded}
         providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
@@ -139,6 +142,7 @@ class _Export:
             else "/" in probe_provider.get("path", "")
             for probe_provider in providers
         )
+        # Relative paths and local modules can be resolved only from the scenario's folder.
         if _keys(embedded["network"]) & _PATH_KEYS or any(is_local):
             embedded["resolved"] = {"folder": folder}
         provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
@@ -148,6 +152,7 @@ class _Export:
         """Yield one probe per expectation."""
         raw = self.resolved.get("expect", ())
         for expectation, fields in zip(self.scenario.expect, raw, strict=True):
+            # ``foreign`` names the steps that are Chaos Toolkit activities.
             if expectation.of in self.foreign:
                 reason = (
                     f"'{expectation.of}' is run by Chaos Toolkit, "
@@ -165,6 +170,9 @@ class _Export:
 
         Seatrial's actions start at their scheduled times and return once the fault is active. Third-party
         activities and their dependents start when the method reaches them, so pauses provide their timing.
+
+        ``foreign`` names the third-party activities, and ``reached`` collects the steps that start when
+        reached.
         """
         names = (step.name for step in self.scenario.timeline)
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
@@ -195,7 +203,11 @@ class _Export:
             previous_start_s, previous_step = start_s, step.name
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
-        """Return field overrides for a step that can be scheduled, or None if it cannot be."""
+        """Return field overrides for a step that can be scheduled, or None if it cannot be.
+
+        A Chaos Toolkit activity (``foreign``) cannot be scheduled. A step that is timed relative to an
+        unscheduled step (``reached``) can be only if its ``at`` can be rewritten without that step.
+        """
         if step.name in self.foreign:
             return None
         if step.at is None or step.at.anchor not in ("start", "end") or step.at.name not in self.reached:
@@ -237,7 +249,7 @@ class _Export:
             self.omit(f"module '{provider['module']}' of {label}", why)
 
     def _escape_dollars(self, arguments: Any) -> Any:
-        """Escape ``$`` if configuration or secrets exist, since they enable substitution."""
+        """Escape ``$`` if there are configuration or secrets (``around``), which enable substitution."""
         if isinstance(arguments, Mapping):
             return {k: self._escape_dollars(v) for k, v in arguments.items()}
         if isinstance(arguments, list):

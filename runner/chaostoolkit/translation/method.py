@@ -67,6 +67,7 @@ class Method:
             del fields["type"]
         self.steps.append({"at": self.next_start(before_s), **self.until, "name": name, "activity": fields})
         self.until = {}
+        # A background activity does not delay the next one.
         if raw.get("background") is not True:
             self.anchor, self.pause_s = f"end of {name}", after_s
 
@@ -90,6 +91,8 @@ class Method:
         else:
             step = step_of(kind, arguments)
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
+            # A step without its own timing follows the previous one, and takes the start condition
+            # (``self.until``) of a preceding ``wait``.
             timing = {} if "at" in step or "when" in step else {"at": self.next_start(before_s), **self.until}
             self.until = {} if timing else self.until
             self.steps.append({**timing, **step, "name": name})
@@ -106,9 +109,11 @@ class Method:
                     Omission(label, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )
                 return
+            # An absolute time cannot also wait for the previous activity to end.
             if start.anchor == "steady" and self.anchor.startswith("end of "):
                 reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
                 self.left_out.append(Omission(f"the wait for the step before {label}", reason))
+            # An absolute time that earlier pauses have already passed causes no further wait.
             earliest_s = self.pause_s if start.anchor == "steady" and not self.anchor else offset_s
             anchor = "" if start.anchor == "steady" else str(replace(start, plus=Duration(0)))
             self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)

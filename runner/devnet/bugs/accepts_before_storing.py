@@ -33,7 +33,7 @@ class AcceptsBeforeStoring(Core):
         self._unwritten.append((self._last_tick + DELAY_S, key))
 
     def tend(self, now: Now) -> None:
-        """Persist the transactions that have waited for ``DELAY_S`` seconds."""
+        """Do the periodic peer maintenance, and persist the transactions that have waited ``DELAY_S``."""
         super().tend(now)
         self._last_tick = now.mono
         while self._unwritten and self._unwritten[0][0] <= now.mono:

@@ -25,5 +25,6 @@ class ForgetsPeers(Core):
 
     def missing(self, now: Now) -> list[str]:
         """Return the peers to dial, excluding former peers."""
+        # ``ups`` returns the links that are currently established.
         self._former_peers.update(link.name for link in self.ups())
         return [name for name in super().missing(now) if name not in self._former_peers]

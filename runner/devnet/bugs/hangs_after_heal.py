@@ -23,7 +23,10 @@ class HangsAfterHeal(Core):
     _hung = False
 
     def on_up(self, link: PeerLink, now: Now) -> None:
-        """Hang if a peer connects after a third of the peers were lost."""
+        """Hang if a peer connects after a third of the peers were lost.
+
+        ``ups`` returns the links that are currently established.
+        """
         super().on_up(link, now)
         peers = len(self.ups())
         if peers > self._peak_peers:
@@ -34,6 +37,7 @@ class HangsAfterHeal(Core):
     def handle(self, now: Now, event: Event) -> list[Action]:
         """Process an event, unless the node has hung."""
         actions = [] if self._hung else super().handle(now, event)
+        # Track the lowest number of established links (``ups``) since the peak.
         self._fewest_since_peak = min(self._fewest_since_peak, len(self.ups()))
         return actions
 

@@ -21,7 +21,7 @@ class StallsWhenPaused(Core):
     _stalled = False
 
     def tend(self, now: Now) -> None:
-        """Stall if more than ``GAP_S`` seconds passed since the last tick."""
+        """Maintain the peer connections, and stall if over ``GAP_S`` seconds passed since the last tick."""
         self._stalled = self._stalled or (self._last > 0 and now.mono - self._last > GAP_S)
         self._last = now.mono
         super().tend(now)

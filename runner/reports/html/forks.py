@@ -36,6 +36,7 @@ class ForkTracker:
         if not heads or ledger is None:
             return {}
         reported = list(heads.values())
+        # Split only if conflicting blocks have been seen, and the nodes' heads differ now.
         if ledger.forked and reported.count(reported[0]) < len(reported):
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
@@ -44,6 +45,7 @@ class ForkTracker:
                     {name: fork_id for name, fork_id in assigned.items() if fork_id is not None}
                 )
                 return assigned
+        # All nodes are on one chain. They keep their fork ID if they already share one.
         if len(previous_ids := set(map(self._last_ids.get, heads))) == 1 and None not in previous_ids:
             return dict.fromkeys(heads, previous_ids.pop())
         assigned = self._assign_ids([list(heads)])

@@ -64,6 +64,7 @@ class LogClock:
     def _crash_time(self, offset: int, line: str) -> float | None:
         """Date a panic, which has no timestamp, by the exit that follows it."""
         t = next((t for size, t in self.crashes if offset < size), None)
+        # If the node restarted between the line and that exit, the line is from an earlier process.
         if t is None or any(offset < size and started < t for size, started in self.starts):
             return None
         return t if FATAL.search(line) else None
@@ -74,6 +75,7 @@ class LogClock:
             return None
         # Only minutes and seconds are read, because the comparison is modulo ``ZONE_STEP_S``.
         stamp_s = 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}") - self.epoch
+        # Try each period of constant clock skew, from the one that contains ``earliest``.
         for index in range(max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1), len(self.skews)):
             since, skew = self.skews[index]
             lower_bound = max(earliest, since) - SLACK_S

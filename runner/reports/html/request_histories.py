@@ -33,7 +33,10 @@ class Anomalies:
     kind: str
 
     def by_node(self) -> dict[str, list[float]]:
-        """Return, for each affected node, the sorted times of its affected requests on the run's clock."""
+        """Return, for each affected node, the sorted times of its affected requests on the run's clock.
+
+        Depending on ``self.kind``, these are either stale reads, or lost or duplicated writes.
+        """
         times: dict[str, list[float]] = defaultdict(list)
         for read in self.load.reads.stale if self.kind == "stale" else ():
             times[read.reader] += [read.t] * read.count
@@ -64,6 +67,8 @@ class Anomalies:
         return self.load.streams[self.load.nodes[number]]
 
     def _in_order(self, writes: WritesByStream) -> Iterable[tuple[float, int, int]]:
+        """Iterate over the writes of all streams in scheduled order, as (time, stream, request number)."""
+
         def scheduled(stream: Stream) -> Iterator[tuple[float, int, int]]:
             """Iterate over writes in scheduled order, as (time, stream number, request number)."""
             return ((stream.due(request), stream.number, request) for request in writes[stream.number])
@@ -71,7 +76,11 @@ class Anomalies:
         return merge(*(scheduled(self._stream(number)) for number in writes))
 
     def _outcomes(self) -> Iterator[tuple[Stream, int, float, str]]:
-        """Yield each request's stream and number, and the time and description of its anomaly."""
+        """Yield each request's stream and number, and the time and description of its anomaly.
+
+        The first loop yields stale reads, and the second lost or duplicated writes. Only the one for
+        ``self.kind`` has any items.
+        """
         for read in self.load.reads.stale if self.kind == "stale" else ():
             result = "another value" if read.wrong_value else "not found"
             more = f" (first of {read.count} stale reads)" if read.count > 1 else ""

@@ -231,6 +231,7 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
     all_targets = set().union(*targets_by_fault.values())
     by_name: dict[str, dict[tuple[float, str], list[str]]] = {}
     for expectation in verdict.get("expectations", ()):
+        # Expectations of other phases have no recovery times, and contribute no nodes.
         for name, node_result in (
             (expectation.get("nodes") or {}).items() if expectation["phase"] == "after" else ()
         ):

@@ -180,6 +180,7 @@ class Recording:
         if reach == self._cuts:
             return
         self._cuts = reach
+        # ``blocks`` are groups of nodes, and ``cut`` holds the index pairs of groups that cannot communicate.
         blocks, cut = reach or ((), frozenset())
         cut_block_pairs = {frozenset(pair) for pair in cut}
         cut_off_counts = dict.fromkeys(self.names, 0)

@@ -214,11 +214,13 @@ class Explainer:
     ) -> Iterator[Chart]:
         """Yield a chart per workload, and add the affected nodes and first request to the violation."""
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
+        # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):
             violation.request, violation.at_s = history, max(0.0, history["steps"][-1][0])
         for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
             key = f"{kind or 'acknowledged'}:{load.name}"
             request_keys = {cause.key for cause in causes if cause.workload in ("", load.name)}
+            # The predicate looks for no lost, duplicated or stale request, so plot the success rate.
             if kind is None:
                 if key not in self.tracks:
                     self.tracks[key] = success_track(key, load, self._run_times)

@@ -52,6 +52,7 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
         "throughput": _area(zeros, [tallied.acknowledged / width_s / offered for tallied in counts]),
         "low": format_latency(low),
         "high": format_latency(high),
+        # "half" is the median latency, and "most" the band from the median to p95.
         "half": _line(_log_scaled(p50, low, high)),
         "most": _area(_log_scaled(p50, low, high), _log_scaled(p95, low, high)),
         "refused": _area(zeros, refused),

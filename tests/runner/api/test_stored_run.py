@@ -94,5 +94,5 @@ def test_text_from_nodes_stays_text_in_every_format(run):
     assert json.loads(command(run, "--json").stdout)[0]["fact:node"] == HOSTILE
 
 
-def test_the_command_rejects_bad_input(run):
+def test_facts_command_exits_with_2_for_an_unknown_fact_or_two_output_formats(run):
     assert [command(run, *words).exit_code for words in (["hieght"], ["--csv", "--json"])] == [2, 2]
