@@ -60,11 +60,11 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
         return activity_timeout_s(self.activity)
 
     def toolkit_activity(self) -> dict[str, Any]:
-        """Return the activity."""
+        """Return the Chaos Toolkit definition of the activity that this step runs."""
         return self.activity
 
     def longest_wait_s(self) -> float:
-        """Return the timeout."""
+        """Return the longest time that the step can take: the activity's timeout in seconds."""
         return self.timeout_s
 
     def plan_headline(self, format_names: object) -> str:

@@ -97,8 +97,8 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
     the end of the run, or until a later ``churn`` replaces it.
 
     Rates are spread over ``for``. Percentages are relative to the targets that are not waiting. The seed
-    determines nodes and times, preserving the quorum where possible. The short form sets both ``leave`` and
-    ``join``.
+    determines nodes and times, preserving the quorum where possible. The short form ``churn: VALUE`` sets
+    ``join`` as well as ``leave``.
     """
 
     leave: RateField | None = None
@@ -256,7 +256,11 @@ class _ScheduleBuilder:
             yield from times_by_node
 
     def run(self, waves: tuple[int, int, float], rates: tuple[int, int]) -> None:
-        """Schedule the initial leave wave, the rate-based events and the join wave."""
+        """Schedule the initial leave wave, the rate-based events and the join wave.
+
+        ``waves`` is (nodes that leave at once, nodes that join at once, time of that join). ``rates`` is the
+        numbers of leaves and joins to spread over the step.
+        """
         leave_wave_size, join_wave_size, join_at_s = waves
         for _ in range(leave_wave_size):
             self._leave(0.0, self._pick_safe_leaver() or self.pool.rng.choice(self.present))
@@ -298,6 +302,7 @@ class _ScheduleBuilder:
         )
 
     def _leave(self, at: float, node: str) -> None:
+        """Schedule a node's departure at ``at`` seconds, and remove its stake from the running stake."""
         self.present.remove(node)
         self.gone.append(node)
         self._running_stake -= self._stake[node]

@@ -75,7 +75,7 @@ class Clock(Fault, Targets, kind="clock"):
         return model
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
-        """Reject two simultaneous strobes on one clock."""
+        """Return an error message if both faults strobe the clock of a shared node, otherwise None."""
         shared = list(nodes)
         if shared and isinstance(other, Clock) and self.strobe and other.strobe:
             return f"two clock strobes overlap on {', '.join(shared[:5])}{' …' if len(shared) > 5 else ''}"
@@ -87,4 +87,5 @@ class Clock(Fault, Targets, kind="clock"):
 
 
 def _value_or_zero(hit: Hit, name: str, value_range: Range | None, node: str) -> float:
+    """Return the value drawn for a node in the field ``name``, or 0 if that field is not set."""
     return 0.0 if value_range is None else sampled_value(hit, name, value_range, node)

@@ -20,9 +20,10 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
     The fault is unverified if a target does not reach that point during the step. It requires
     ``driver: local``.
 
-    Except with ``log``, it needs Linux 5.9, and the targets run under a seccomp filter from their start: each
-    sync call and ``rename`` waits for the agent, even outside the step. ``call: fsync`` counts only ``fsync``
-    and ``fdatasync``. A rename matches by its source or its target.
+    A crash at a system call (not at a ``log`` line) needs Linux 5.9. The targets then run under a seccomp
+    filter from their start: each sync call and ``rename`` waits for the agent, even outside the step. ``call:
+    fsync`` counts only ``fsync`` and ``fdatasync``. A rename counts if its old or its new path matches
+    ``files``.
 
     With ``then: pause``, the call executes, but returns only after the pause. Such a step cannot overlap an
     ``fsync`` fault on the same node.
@@ -55,7 +56,9 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
-        """Reject overlaps, whose evidence could not be told apart."""
+        """Return an error message if two crash points share a node, because their evidence could not be
+        distinguished. Otherwise return None.
+        """
         return "a node can have only one crash point at a time" if list(nodes) else None
 
     def claims(self) -> frozenset[str]:

@@ -17,6 +17,7 @@ PORT_NAME = r"[a-z][a-z0-9_]*"
 
 
 def _parse_port(value: object) -> Port:
+    """Return a valid port name or number, or raise a validation error."""
     if isinstance(value, str) and re.fullmatch(PORT_NAME, value):
         return value
     if isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= 65535:
@@ -66,7 +67,7 @@ class Cut(LinkSetFault, kind="cut"):
         return model
 
     def blocked_ports(self) -> tuple[Port, ...]:
-        """Return ``ports``."""
+        """Return the ports that this cut blocks; empty if it blocks all traffic."""
         return self.ports or ()
 
     def claims(self) -> frozenset[str]:

@@ -12,8 +12,8 @@ class Eclipse(Fault, Targets, kind="eclipse"):
     """Simulates an eclipse attack: each target can reach only the nodes in ``peers``.
 
     Links between other nodes are not affected. Two targets reach each other only if both are in ``peers``.
-    The step's sides are named ``peers`` and ``rest`` (all other nodes). A client keeps the links to its
-    partners in a participant.
+    The step's sides are named ``peers`` and ``rest`` (all other nodes). The clients of one participant stay
+    linked to each other.
     """
 
     peers: SetField

@@ -74,7 +74,10 @@ class Hit:
         return tuple(t for t in self.chosen.targets if self.includes(t))
 
     def cut_off(self, model: NetworkModel, others: Sequence[str]) -> NetworkModel:
-        """Cut the active targets from ``others`` in both directions, but not from their own partners."""
+        """Return the model with the active targets cut off from ``others`` in both directions.
+
+        Links between the clients of one participant stay intact.
+        """
         targets, links = self.targets(), self.chosen.participants.external_links
         for sources, receivers in (*links(targets, others), *links(others, targets)):
             model = model.with_cut(sources, receivers)
@@ -140,7 +143,7 @@ class Fault(Values):
         return {cls.short: value}
 
     def of_step(self, name: str) -> Fault:
-        """Return this fault bound to the named step."""
+        """Return the fault to use in the step called ``name``. By default, it is unchanged."""
         return self
 
     def choose(self, pool: Pool) -> Chosen:
@@ -216,7 +219,9 @@ class Fault(Values):
         return None
 
     def longest_wait_s(self) -> float:
-        """Return how long a step that runs ``beside`` the agents can take."""
+        """Return the longest duration in seconds of a step that runs outside the agents, such as an activity.
+        It is 0 for other faults.
+        """
         return 0.0
 
     def plan_headline(self, format_names: Callable[[Iterable[str]], str]) -> str:

@@ -23,7 +23,8 @@ class Fsync(Fault, Targets, kind="fsync"):
     the disk; and ``syncfs`` and ``sync``, whatever ``files`` is. ``sync`` cannot fail. Like ``crash_point``,
     it needs Linux 5.9 and a seccomp filter, but not root.
 
-    A failed call drops no dirty pages. Many programs then exit on purpose; set ``restarts: always`` for them.
+    A failed call loses no data: the dirty pages stay in the page cache. Many programs exit on purpose after a
+    failed sync; set ``restarts: always`` for them.
     """
 
     files: FilesField = "*"
@@ -46,14 +47,16 @@ class Fsync(Fault, Targets, kind="fsync"):
         return self
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
-        """Impair the targets' matching calls."""
+        """Add a rule that delays, stalls or fails the targets' sync calls on the matching files."""
         action = "stall" if self.stall else "fail" if self.fail else "delay"
         delay_s = 0.0 if self.delay is None else self.delay.seconds()
         rule = SyscallRule(action, "fsync", self.files, self.nth, delay_s, hit.since_s)
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
-        """Reject overlaps, because a call can have only one outcome."""
+        """Return an error message if two fsync faults share a node, because a call can have only one outcome.
+        Otherwise return None.
+        """
         return "a node can have only one fsync fault at a time" if list(nodes) else None
 
     def claims(self) -> frozenset[str]:

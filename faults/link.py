@@ -26,13 +26,15 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
     independent, and the lowest ``rate`` applies.
 
     ``onset``, ``heal`` and ``roll`` apply link by link (both directions together with ``between``). With
-    target fields they apply node by node, and a link between two targets changes with its sender.
+    target fields they apply node by node, and a link between two targets changes together with the node that
+    sends on it.
 
     A step whose values are all zero injects nothing, and ``plan`` warns about it. Sweeps use it as a control.
     """
 
     @model_validator(mode="after")
     def _validate_selection_and_shape(self) -> Link:
+        """Require a single form of link selection, and valid traffic shaping fields."""
         target_fields = [name for name in Targets.model_fields if getattr(self, name) is not None]
         if self._selects_by_nodes():
             pass
@@ -59,7 +61,9 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         return Chosen(select(self, pool, avoid_busy=self.pick is not None))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
-        """Return the links or, with target fields, the nodes."""
+        """Return the units that are faulted one by one: the target nodes if target fields select the links,
+        and otherwise the links themselves.
+        """
         return chosen.targets if self._selects_by_nodes() else super().units(chosen)
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
@@ -83,7 +87,9 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         return chosen.targets if self._selects_by_nodes() else super().harmed(chosen)
 
     def side_names(self) -> frozenset[str]:
-        """Return the names of the two sets. There are none with target fields."""
+        """Return the names by which other steps refer to the fault's two node sets; empty if target fields
+        select the links.
+        """
         return frozenset() if self._selects_by_nodes() else super().side_names()
 
     def added_delay_s(self) -> float:

@@ -33,7 +33,7 @@ class LinkSetFault(Fault):
     """Two sets of nodes whose links are affected in both directions. Replaces ``from`` and ``to``."""
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select both sets. The targets are their union."""
+        """Select the node sets at the two ends of the links, as the sides. The targets are their union."""
         side_names, first, second = self._sets()
         first_nodes, second_nodes = (
             select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
@@ -75,7 +75,10 @@ class LinkSetFault(Fault):
         return tuple(links)
 
     def links(self, hit: Hit) -> list[Links]:
-        """Return the currently faulted links as non-overlapping entries."""
+        """Return the currently faulted links as non-overlapping entries.
+
+        Each entry is (sources, targets). ``hit.units`` has the active links, or is None if all are active.
+        """
         first_side, second_side = (frozenset(side) for side in hit.chosen.sides.values())
         if hit.units is None:
             return links_between(

@@ -77,7 +77,11 @@ class NetworkModel:
         return replace(self, conditions={**self.conditions, condition.key: changed}) if changed else self
 
     def with_links(self, sources: Iterable[str], targets: Iterable[str], condition: OnLinks) -> NetworkModel:
-        """Return a copy with ``condition`` added to every link from ``sources`` to ``targets``."""
+        """Return a copy with ``condition`` added to every link from ``sources`` to ``targets``.
+
+        The model is unchanged if the rule has no effect, or repeats a condition that applies only ``once``,
+        such as a cut.
+        """
         rule = LinkRule(frozenset(sources), frozenset(targets), condition)
         is_duplicate = condition.once and rule in self.rules
         if is_duplicate or not rule.sources or not rule.targets or not condition:
@@ -326,7 +330,10 @@ class NetworkModel:
         return state
 
     def _link_fields(self, kind: type[OnLinks]) -> dict[str, Any]:
-        """Serialise one kind of link condition as blocks and block pairs; empty if no link has it."""
+        """Serialise one kind of link condition as blocks and block pairs; empty if no link has it.
+
+        A block is a set of nodes whose links all have the same conditions.
+        """
         if not any(isinstance(rule.condition, kind) for rule in self.rules):
             return {}
         if kind is LinkCut:  # fast path: there may be thousands of pairs, and they have no value

@@ -20,7 +20,10 @@ def bits(members: int) -> list[int]:
 
 
 def closure(start: int, edges: Mapping[int, int]) -> int:
-    """Return the bitset of blocks reachable from ``start``, including ``start``."""
+    """Return the bitset of blocks reachable from ``start``, including ``start``.
+
+    ``edges`` maps each block's index to the bitset of its direct successors.
+    """
     visited = frontier = 1 << start
     while frontier:
         reached = 0
@@ -32,7 +35,10 @@ def closure(start: int, edges: Mapping[int, int]) -> int:
 
 
 def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
-    """Group blocks with identical cuts, in order. Within a group, all links are cut or none is.
+    """Group the blocks (sets of nodes) that have identical cuts; return each group's block indexes.
+
+    ``sizes[i]`` is the number of nodes in block i, and ``rows[i]`` the bitset of the blocks that it cannot
+    send to. Within a group, all links are cut or none is.
 
     Two blocks are equivalent if their rows and columns match once the diagonal is set to the value of the
     links within the group. This relation is transitive, so grouping by that key suffices.

@@ -68,6 +68,7 @@ def _node_by_address(text: str, addresses: Mapping[str, str]) -> str | None:
 
 
 def _is_identifier(value: Any) -> bool:
+    """Return whether a fact's value can identify a node: an integer or a non-empty string."""
     return isinstance(value, str | int) and not isinstance(value, bool) and value != ""
 
 

@@ -77,7 +77,7 @@ class Participants:
         return self._clients.get(node) or (node,)
 
     def key(self, node: str) -> str:
-        """Return the first client of the node's participant, which identifies the participant."""
+        """Return the identifier of the node's participant: the name of its first client."""
         return self.clients(node)[0]
 
     def layer(self, node: str) -> str:

@@ -110,8 +110,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     ``majorities_ring``, every node reaches a different majority. ``min_cut`` has ``small`` and ``big``, and
     cuts the fewest edges that split the live peer graph of the selected nodes; stopped nodes join ``big``.
 
-    Sides consist of whole participants: a client follows its partners, unless ``sides`` or its zone places it
-    elsewhere. If ``of`` covers only some layers, the clients of the other layers reach every side.
+    Sides consist of whole participants: all clients of a participant are on the same side, unless ``sides``
+    or a zone places one of them elsewhere. If ``of`` covers only some layers, the clients of the other layers
+    reach every side.
     """
 
     shape: Shape | None = None
@@ -180,6 +181,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
                 raise ChoiceError(
                     f"side '{name}' would be empty ({len(candidates)} {participants.noun} to partition)"
                 )
+        # Assign the participants that the target fields did not select.
         placed = {*participants.whole(chain(bridge, *sides.values())), *in_other_layers}
         outside = participants.representatives(n for n in pool.members if n not in placed)
         self._assign_others(outside, sides, pool)
@@ -196,7 +198,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return Chosen(in_order((n for name in sides for n in final_sides[name]), pool), final_sides)
 
     def graphs_needed(self) -> frozenset[str]:
-        """Include the graph that ``min_cut`` splits."""
+        """Return the names of the live graphs that target selection reads, including the one that the shape
+        ``min_cut`` splits.
+        """
         needed = super().graphs_needed()
         return needed | {self.graph or DEFAULT_GRAPH} if self.shape == "min_cut" else needed
 
@@ -244,6 +248,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         fractions = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
         assigned = set(pool.participants.whole(side_of))
         remaining = [n for n in candidates if n not in assigned]
+        # Percentages that add up to 100% are split together, so that rounding leaves no node out.
         if not selected and len(fractions) == len(self.sides) and sum(fractions) == 1:
             return dict(
                 zip(
@@ -299,6 +304,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             sides[name] = [*sides[name], *added]
 
     def _stake_weights(self, pool: Pool) -> Mapping[str, float] | None:
+        """Return each node's stake if the sides are sized by stake, otherwise None."""
         return {n.name: n.stake for n in pool.nodes} if self.by == "stake" else None
 
     def _choose_ring(
@@ -316,7 +322,11 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return Chosen(in_order(ring, pool), {RING: ring} | ({BRIDGE: outside} if outside else {}))
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
-        """Cut the active nodes from all nodes on other sides, whether active or not."""
+        """Cut the active nodes from all nodes on other sides, whether active or not.
+
+        ``hit.units`` is set while only some nodes are active, as during a gradual onset or heal. The reverse
+        direction is then cut explicitly, because the nodes at the other end may be inactive.
+        """
         sides = hit.chosen.sides
         if RING in sides:
             return _cut_ring(model, hit.chosen.participants.split(sides[RING]), hit)
@@ -332,7 +342,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return model
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
-        """Return the targets outside the largest side, or all targets of a ring."""
+        """Return the nodes that count towards the blast radius: the targets outside the largest side, or all
+        targets of a ring.
+        """
         if RING in chosen.sides:
             return chosen.targets
         sides = [members for name, members in chosen.sides.items() if name != BRIDGE]
@@ -359,6 +371,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
 
 
 def _sides_by_zone(candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+    """Group the nodes by zone. Raises ChoiceError if a node has no zone, or all share one."""
     zone_of = {n.name: n.zone for n in pool.nodes}
     sides: dict[str, list[str]] = {}
     for node in candidates:

@@ -76,7 +76,9 @@ class Registry(MutableMapping[str, Class]):
         return self._plugins.get(name)
 
     def problem(self, name: str) -> str:
-        """Explain why an installed plug-in cannot be used; return an empty string if there is no such one."""
+        """Explain why an installed plug-in cannot be used; return an empty string if it is usable or not
+        installed.
+        """
         if name not in plugins.declared(self.kind) or self.plugin(name):
             return ""
         cause = self._errors.get(name, "a built-in has the same name")

@@ -98,7 +98,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
 
     @property
     def reversal(self) -> Reversal | None:
-        """How the step ends, if it has ``for``."""
+        """The request that undoes this one and its delay; None if the step has no ``for``."""
         return self._reversal
 
     def based_on(self, declared: Request) -> Request:
@@ -112,7 +112,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
         return Request.model_construct(**fields)
 
     def reversed_by(self, reversal: Reversal) -> Request:
-        """Return a copy that ends with ``reversal``."""
+        """Return a copy of this request that is later undone by the request in ``reversal``."""
         copy = self.model_copy()
         copy._reversal = reversal
         return copy
@@ -120,6 +120,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     @field_validator("timeout")
     @classmethod
     def _in_seconds(cls, timeout: Duration) -> Duration:
+        """Reject a timeout in a protocol time unit, such as epochs."""
         if timeout.is_protocol:
             raise ValueError("a request's timeout cannot use protocol units: write a time such as 10s")
         return timeout
@@ -141,7 +142,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
         return self.rpc or self.grpc or self.http or " ".join(map(str, self.command or ()))
 
     def admin_request(self) -> Request:
-        """Return this request."""
+        """Return the admin request that the step sends to its targets, which is this fault itself."""
         return self
 
     def longest_wait_s(self) -> float:

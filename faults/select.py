@@ -41,11 +41,13 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
         nodes = [n for n in nodes if n.name not in excluded]
     if not nodes:
         raise ChoiceError(f"{describe(wanted)}: no node matches")
+    # Nodes that have not started or have left are selected only by name.
     nodes = [n for n in nodes if n.name in named_explicitly or n.name not in pool.absent]
     if not nodes:
         all_left = bool(pool.left) and pool.absent <= (pool.left or frozenset())
         reason = "have left the network permanently" if all_left else "are still waiting to be started"
         raise ChoiceError(f"{describe(wanted)}: all matching nodes {reason}")
+    # Busy nodes are the targets of an overlapping step of the same kind.
     busy = pool.busy if avoid_busy else frozenset()
     if wanted.pick is None:
         available = [n for n in nodes if n.name in named_explicitly or n.name not in busy]
@@ -63,6 +65,9 @@ def _pick(
     """Pick participants at random: free ones first, then busy ones that were named explicitly.
 
     The amount is relative to all of ``nodes``.
+
+    ``busy`` has the nodes that an overlapping step of the same kind targets, and ``named`` those that the
+    selector gives by node or step name.
     """
     assert selector.pick is not None
     participants, noun = pool.participants, pool.participants.noun
@@ -284,6 +289,7 @@ def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str]
 
 
 def _matches(node: NodeInfo, selector: Targets) -> bool:
+    """Return whether a node passes the selector's zone, host, participant and label filters."""
     return (
         (selector.zone is None or node.zone in selector.zone)
         and (selector.host is None or node.host in selector.host)

@@ -14,7 +14,10 @@ class Start(Fault, Targets, kind="start", short="of", momentary=True):
     """Starts nodes of a group that has ``waits: true``. It takes no ``for``."""
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select the targets, including waiting nodes that are not named individually."""
+        """Select the targets, including waiting nodes that are not named individually.
+
+        Selection skips the ``absent`` nodes, so only those that have left for good count as absent here.
+        """
         return Chosen(select(self, replace(pool, absent=pool.left or frozenset())))
 
     def event(self, chosen: Chosen) -> dict[str, Any]:

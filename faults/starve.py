@@ -80,7 +80,7 @@ class Starve(Fault, Targets, kind="starve"):
         return model
 
     def host_requirements(self) -> tuple[str, ...]:
-        """Require the controller of each limit."""
+        """Return the capability that a host needs to enforce each limit that is set."""
         disk_capability = "disk_full" if self.disk == FULL else "disk_rate"
         limits = {"starve_cpu": self.cpu, "starve_memory": self.memory, disk_capability: self.disk}
         return tuple(capability for capability, limit in limits.items() if limit is not None)

@@ -22,8 +22,9 @@ class Twins(Fault, kind="twins", timed=True):
     remaining nodes. The twins start one second after the partition. They keep running after it heals, unless
     a ``kill`` step stops them. ``plan`` reports whether the twins exceed f. Requires ``driver: local``.
 
-    A spare is cut off only when its twin starts, so the summary shows a leak of one second. The step cannot
-    be repeated, injected into a live network, or exported to Chaos Toolkit.
+    The partition reaches a spare node only when that node starts as a twin, so the run's summary shows an
+    injection lag of one second. The step cannot be repeated, injected into a live network, or exported to
+    Chaos Toolkit.
     """
 
     of: NamesField
@@ -47,16 +48,16 @@ class Twins(Fault, kind="twins", timed=True):
         return dict(zip(spares, self.of, strict=False))
 
     def twin_pairs(self, nodes: Sequence[NodeInfo]) -> dict[str, str]:
-        """Return ``pairs``."""
+        """Map each twin to the original validator whose keys it signs with."""
         return self.pairs(nodes)
 
     def required_traffic(self, chosen: Chosen) -> tuple[list[str], list[str]]:
-        """Require every twin to send to the other nodes of its side."""
+        """Return the twins, which must all send traffic, and their receivers: the other nodes on side b."""
         twins = [name for name in chosen.targets if name not in self.of]
         return twins, [name for name in chosen.sides["b"] if name not in twins]
 
     def plan_headline(self, format_names: Callable[[Iterable[str]], str]) -> str:
-        """Name the originals."""
+        """Return the step's headline for ``plan``, which names the duplicated validators."""
         return f"twins of {format_names(self.of)}"
 
     def choose(self, pool: Pool) -> Chosen:
@@ -82,7 +83,11 @@ class Twins(Fault, kind="twins", timed=True):
         return (*chosen.sides["a"], *chosen.sides["b"])
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
-        """Keep the partition until the step ends, and start each twin."""
+        """Return the schedule as (node, from, to) in seconds from the step's start.
+
+        The other nodes are partitioned for the whole step. Each twin gets a zero-length interval, which
+        triggers the event that starts it.
+        """
         twins = [name for name in chosen.targets if name not in self.of]
         cuts = [(unit, 0.0, math.inf) for unit in self.units(chosen) if unit not in twins]
         return [*cuts, *((name, START_DELAY_S, START_DELAY_S) for name in twins)]

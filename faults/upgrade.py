@@ -29,7 +29,7 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
         return model.with_version(hit.targets(), self.to)
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
-        """Reject two simultaneous upgrades of one node."""
+        """Return an error message if another upgrade is active on any of ``nodes``, otherwise None."""
         shared = list(nodes)
         if not shared or not isinstance(other, Upgrade):
             return None

@@ -92,7 +92,10 @@ class Voting:
         )
 
     def _reach_each_other(self, first: str, second: str) -> bool:
-        """Return whether neither direction of the link between two nodes is cut."""
+        """Return whether neither direction of the link between two nodes is cut.
+
+        ``_cut`` has the cut pairs of node groups, and ``_block`` each node's group.
+        """
         first_block, second_block = self._block.get(first, -1), self._block.get(second, -1)
         return (first_block, second_block) not in self._cut and (second_block, first_block) not in self._cut
 
@@ -119,6 +122,8 @@ class Voting:
         """Return whether participants at one position can send to those at another.
 
         If they share several layers, all must be uncut; when lenient, one uncut layer suffices.
+
+        A position is the set of (layer, block of equally reachable nodes) of a participant's clients.
         """
         open_links = [
             (from_layer, to_layer)

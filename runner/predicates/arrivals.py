@@ -105,7 +105,11 @@ class Arrivals:
                     self._is_sorted = False
 
     def undated(self, since: float, until: float) -> list[Message]:
-        """Return the messages that were read so late that they may be from before or after a period."""
+        """Return the messages that may have been first logged before ``since`` or after ``until``.
+
+        This happens if a log is read late. ``between`` selects by the latest possible time of a message,
+        which is at most ``_widest_s`` after its earliest possible time.
+        """
         return [
             message for message in self.between(until, since + self._widest_s) if message.earliest < since
         ]
@@ -121,4 +125,5 @@ class Arrivals:
 
 
 def _time(message: Message) -> float:
+    """Return the sort key of a message: the latest time at which it can have been first logged."""
     return message.latest

@@ -41,8 +41,9 @@ class Available(Predicate, name="available", short="within"):
     unimpaired, a request of each workload is acknowledged and ``fact`` rises
     at least once in every ``within``.
 
-    The time starts again whenever a fault begins, changes or ends. Any fault on a node impairs it, and a node
-    whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as serving.
+    The ``within`` timer restarts whenever a fault begins, changes or ends. Any fault on a node impairs it,
+    and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as
+    serving.
 
     The result is unknown if a host stall or CPU pressure can explain the outage, if no requests are sent to
     the quorum, if ``fact`` is not observed there, or if it rises only at nodes that are catching up.
@@ -57,11 +58,11 @@ class Available(Predicate, name="available", short="within"):
     """
 
     def needs(self) -> Needs:
-        """Return the fact, if any. An idle network fails."""
+        """Return the observations needed: those of ``fact``, if it is set."""
         return Needs((self.fact,) if self.fact else ())
 
     def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
-        """Return ``within``: a host stall anywhere in it may explain an outage."""
+        """Return ``within`` in seconds, because a host stall anywhere in that time may explain an outage."""
         return self.within.seconds(units)
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
@@ -73,6 +74,7 @@ class Available(Predicate, name="available", short="within"):
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         results = [self._served(load, period, view) for load in view.memory.loads.values()]
         results += [self._rose(self.fact, period, view)] if self.fact else []
+        # The quorum may not have existed, so an outage is only a coverage gap.
         if not period.is_certain:
             results = [
                 _gap(f"{result.counterexample}; {_UNCONFIRMED}", _CONFIRM)
@@ -89,6 +91,7 @@ class Available(Predicate, name="available", short="within"):
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
             return _gap(text, "add the nodes to the workload's 'to'")
         now = min(view.now.t, load.known_until(stream.node for stream in streams))
+        # In a finished run, evaluate as of the workload's end, unless that was long ago.
         if load.whole and now > load.stopped:
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
@@ -121,10 +124,12 @@ class Available(Predicate, name="available", short="within"):
         text = f"{_describe(period, view)}, but {load.name} had no acknowledgement from {view.at(span[0])} on"
         if not load.acknowledged:
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
+        # Too few requests were actually sent to prove an outage.
         if requests.due - requests.missed < max(MIN_FAILURES, requests.missed):
             return _gap(
                 f"{text}; only {requests.due - requests.missed} were sent and recorded", sending_remedy(load)
             )
+        # CPU pressure explains timeouts, but not an outage in which half of the requests were rejected.
         if (busy := load.busy_share(*span)) > BUSY and 2 * requests.rejected < requests.due:
             text += f"; but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
             return _gap(text, MORE_CPU)
@@ -145,6 +150,7 @@ class Available(Predicate, name="available", short="within"):
             if self._ends_undecided(period, now - last_rise - usual_s, view):
                 return self._waiting(f"{fact} has not risen", last_rise, view)
             return self._met(f"{fact} rose", (), view)
+        # The quorum has not been healthy for long enough to require a rise.
         if now - baseline_time < within_s:
             long_outage_start = now - CHAINED * within_s
             earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
@@ -241,4 +247,5 @@ def _describe(period: QuorumPeriod, view: View) -> str:
 
 
 def _gap(text: str, remedy: str) -> Evidence:
+    """Return evidence that consists of one coverage gap."""
     return Evidence(gaps=(Gap(text, remedy),))

@@ -10,6 +10,9 @@ def graph_baseline(view: Instant) -> GraphBaseline | None:
     """Return the graphs from before the judged fault, and before earlier faults that still affected them.
 
     A fault that outlasts the opening of the window is part of the baseline.
+
+    ``view.begun`` is the start of the fault, and ``view.since`` the start of the window. Only ``during`` and
+    ``after`` windows take earlier faults into account.
     """
     baseline_time = view.begun
     # Step back to the start of each earlier fault that overlaps this one or ended shortly before it.

@@ -79,7 +79,11 @@ class IntervalEstimator:
             self._learned_from, self._longest_gap_s = _gaps(self._run), None
 
     def longest_gap_s(self, sample_s: float) -> float:
-        """Return the longest natural gap if the rises before the faults were irregular, else 0."""
+        """Return the longest natural gap if the rises before the faults were irregular, else 0.
+
+        The gap is the time in seconds between two blocks. It is computed from the gaps that ``freeze`` saved,
+        or from all gaps so far if no fault has begun (``disturbed``).
+        """
         if self._learned_from is None:
             return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, minimum=2)
         if self._longest_gap_s is None:
@@ -103,10 +107,12 @@ class IntervalEstimator:
         single_block_gaps = [gap for gap in gaps if gap[1] <= 1]
         gaps = single_block_gaps if 2 * len(single_block_gaps) > len(gaps) else gaps
         lengths = sorted(length for length, _ in gaps)
+        # Before the faults, drop a single outlier, and require enough other gaps.
         if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
             lengths.pop()
             if len(lengths) < MIN_GAPS_BESIDE_OUTLIER or sum(lengths) < MIN_SPAN_S:
                 return None
+        # Average the gaps that are close to the median.
         typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
         similar = [gap for gap in gaps if typical / SIMILAR <= gap[0] <= typical * SIMILAR]
         total_s = sum(length for length, _ in similar)

@@ -67,7 +67,11 @@ class Ledger:
 
     @property
     def has_grown(self) -> bool:
-        """Whether any node's tip has moved, or there are only blocks read by height."""
+        """Whether any node's tip has moved, or there are only blocks read by height.
+
+        ``top`` is the greatest reported height, and ``before`` has an entry for each node whose tip has
+        moved.
+        """
         return self.top > 0 and (
             bool(self.before or self._reported_after_wipe) or len(set(self.tip.values())) != 1
         )
@@ -95,6 +99,7 @@ class Ledger:
         lowest_replaced = min(block_height for block_height, _, _ in replaced) if replaced else None
         tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
         self._follow(t, node, points, tip, old_tip, reorganised=lowest_replaced is not None or tip_fell)
+        # After a reorg, record its range of heights and forget the blocks above the new tip.
         if tip and (lowest_replaced is not None or tip_fell):
             self.rewrites.setdefault(node, []).append(
                 (tip[0] + 1 if lowest_replaced is None else lowest_replaced, tip[0])
@@ -122,7 +127,9 @@ class Ledger:
                 yield node, replaced
 
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
-        """Check that these heights are new to all the nodes and add no fork below the tip."""
+        """Return whether none of the nodes has reported the heights in ``points`` yet, and the blocks add no
+        fork below the tip.
+        """
         for height, digest in points:
             by_hash = self.reports.get(height)
             if by_hash and (
@@ -134,7 +141,11 @@ class Ledger:
         return len(points) == 1 or len(dict(points)) == len(points)
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
-        """Return the nodes whose chains the blocks from height ``lowest`` certainly extend."""
+        """Return the nodes whose chains the blocks from height ``lowest`` certainly extend.
+
+        ``_parted`` has the nodes with earlier blocks that may no longer be on their chain, and ``forked`` the
+        heights with more than one hash.
+        """
         old_tips = set(map(self.tip.get, nodes))
         all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
         by_hash = self.reports.get(tip[0])
@@ -161,7 +172,11 @@ class Ledger:
         return nodes
 
     def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
-        """Check whether the reporters of this tip may have reported different ancestors."""
+        """Check whether the reporters of this tip may have reported different ancestors.
+
+        Nodes on one side have the same hashes at recent forks, so one node per side is compared. With too
+        many sides to compare, the tip counts as disputed.
+        """
         if tip in self.disputed:
             return True
         earlier_reporters = self.reports.get(tip[0], {}).get(tip[1], ())
@@ -197,7 +212,11 @@ class Ledger:
         sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
 
     def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
-        """Record blocks that only extend the nodes' chains, replacing and invalidating nothing."""
+        """Record blocks that only extend the nodes' chains, replacing and invalidating nothing.
+
+        The blocks are queued in ``_fresh`` until ``flush``. ``before`` gets each node's (time of this report,
+        previous height).
+        """
         report_times = dict.fromkeys(nodes, t)
         for height, digest in points:
             by_hash = self.reports.setdefault(height, {})

@@ -82,7 +82,11 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
 def _between_samples(
     view: View, bound: Bound, nodes: tuple[str, ...]
 ) -> dict[str, tuple[NodeEvidence, float]]:
-    """Return the nodes that broke an invariant in a log line since the previous sample."""
+    """Return the nodes that broke an invariant in a log line since the previous sample.
+
+    ``memory.looked[0]`` is the time of the previous sample, which must lie inside the window.
+    ``memory.logged`` has the facts of each node's log lines since then.
+    """
     if view.phase not in ("during", "always") or view.memory.looked[0] < view.span_start:
         return {}
     failure, results = Observed.MATCH if view.negated else Observed.MISMATCH, {}
@@ -97,6 +101,7 @@ def _between_samples(
 
 
 def _default_graph(view: View, fact: str) -> str:
+    """Return ``reach`` for ``components`` during a fault, and otherwise ``overlay``."""
     return "reach" if fact == "components" and view.phase == "during" else "overlay"
 
 

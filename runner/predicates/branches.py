@@ -37,7 +37,11 @@ class Branch(NamedTuple):
 
 
 def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branch]:
-    """Return the branch of each node that has one, in a single pass down from the highest tip."""
+    """Return the branch of each node that has one, in a single pass down from the highest tip.
+
+    A branch is the part of a node's chain above the last block that it shares with the highest chain. Such a
+    shared block makes the node ``linked``.
+    """
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
     highest_tip = max(tips.values(), default=None)
     linked = {node for node, tip in tips.items() if tip == highest_tip}
@@ -81,12 +85,17 @@ def _visit(
             has_linked_block = True
             linked |= holders & unlinked
             unlinked -= holders
+    # A block of the highest chain at this height is a rival for every node that is still unlinked.
     for node in unlinked if has_linked_block else ():
         branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
-    """Return bounds on each node's fork depth, from the chain branches reported up to a given time."""
+    """Return bounds on each node's fork depth, from the chain branches reported up to a given time.
+
+    A branch is a run of blocks that no common block links to the highest chain. It only may be a fork, so the
+    lower bound is always 0.
+    """
     bases = {
         node: branch.base
         for node, branch in unlinked_branches(ledger, among).items()
@@ -137,6 +146,7 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     runs_by_node: dict[str, tuple[int, int]] = {}
     recorded_bits = 0
     for start, (_, reporter_bits) in enumerate(heights):
+        # A height that all nodes reported cannot start parallel runs.
         for run in () if reporter_bits == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
             if new_bits := run.nodes & ~recorded_bits:
                 runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new_bits}

@@ -49,7 +49,11 @@ class ChainComparison:
     lag: int
 
     def of(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
-        """Compare nodes with the highest tip of the chain on which most of them agree."""
+        """Compare nodes with the highest tip of the chain on which most of them agree.
+
+        The result lists the nodes that disagree (``nodes``), and among them those on another chain
+        (``rivals``). ``needs_all`` means that every node must agree.
+        """
         best = disagreement = self._with_highest(tips, needs_all=needs_all)
         # While the rivals outnumber the best agreeing group, look for a larger group among them.
         while len(disagreement.rivals) > len(tips) - len(best.nodes):

@@ -80,7 +80,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
     """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
 
     def charted_lag(self, *, of_blocks: bool) -> int | None:
-        """Return ``lag``, or its default for blocks."""
+        """Return the allowed lag to show in the report's chart: ``lag``, which defaults to 1 for blocks."""
         return 1 if self.lag is None and of_blocks else self.lag
 
     def examine(self, view: View) -> Evidence:
@@ -206,7 +206,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     ``share`` has no effect; exclude nodes with ``but``. A single target is compared with the other nodes. The
     result is unknown if the chain stayed at height 0.
 
-    It can miss a conflict within five consecutive blocks at heights that no other target reported.
+    A target may report up to five consecutive blocks at heights that no other target reported. Those blocks
+    cannot be compared, so a conflict among them can be missed.
     """
 
     also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
@@ -371,7 +372,11 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         return self.share == "all" and not view.memory.falls.get(self.fact)
 
     def examine(self, view: View) -> Evidence:
-        """Find each target's first decrease or replaced block in the window."""
+        """Find each target's first decrease or replaced block in the window.
+
+        ``memory.falls`` has the recorded decreases by fact. A node that may have replaced a block unobserved
+        is a coverage gap.
+        """
         ledger = view.memory.ledgers.get(self.fact)
         reporting = view.memory.series(self.fact).keys() | (ledger.latest if ledger else ())
         nodes = {
@@ -431,7 +436,11 @@ class FreshFinal(NodePredicate, name="fresh_final"):
     """Fact that gives the last finalized block or its height."""
 
     def examine(self, view: View) -> Evidence:
-        """Compare each target's finalized height with the greatest height at the window's start."""
+        """Compare each target's finalized height with the greatest height at the window's start.
+
+        If ``fact`` has another unit than ``head``, such as epochs and slots, the finalized block is matched
+        by its hash to a reported head, and that head's height is compared.
+        """
         units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
         has_same_unit = len(units - {""}) < 2
         start_height = view.memory.highest(

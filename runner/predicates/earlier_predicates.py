@@ -67,7 +67,10 @@ def decide(predicate: Predicate, view: View) -> Finding:
 
 
 def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) -> dict[str, NodeEvidence]:
-    """Return the nodes for which the facts that ``judge`` read are missing, stale or incomplete."""
+    """Return the nodes for which the facts that ``judge`` read are missing, stale or incomplete.
+
+    ``facts_read`` has the names of the facts that the predicate read, by node.
+    """
     facts = sorted(set(predicate.needs().facts).union(*facts_read.values()))
     gaps = dict(observations.unobserved(view, facts))
     for node in facts_read.keys() - gaps.keys():
@@ -91,7 +94,11 @@ def _evidence(
     gaps: Mapping[str, NodeEvidence],
     facts_read: Mapping[str, set[str]],
 ) -> Evidence:
-    """Convert the result of a legacy ``judge`` to evidence, by the rules in the module's docstring."""
+    """Convert the result of a legacy ``judge`` to evidence.
+
+    A held result needs observations of every target. A violation becomes a gap if it may rest on a target in
+    ``gaps``. A result that is too early or has no targets is pending at first, or unknown.
+    """
     evidence = Evidence(
         summary=finding.reason, distance=finding.distance, unit=finding.unit, overall=finding.overall
     )

@@ -255,7 +255,11 @@ class FactHistory:
     def _record_number(
         self, t: float, fact: str, value: float, nodes: Sequence[str], sampled: bool
     ) -> list[tuple[str, float]]:
-        """Record a number for several nodes. Return (node, previous value) for each decrease."""
+        """Record a number for several nodes. Return (node, previous value) for each decrease.
+
+        If the value comes from a regular sample (``sampled``), it also updates the fact's block interval
+        estimator in ``paces``.
+        """
         if fact not in self._columns:
             self._columns[fact], self.paces[fact] = (
                 Column(),
@@ -299,7 +303,10 @@ class FactHistory:
         return pairs[max(0, bisect_right(pairs, since, key=lambda pair: pair[0]) - 1) :]
 
     def interval(self, fact: str) -> Interval | None:
-        """Return how often a fact usually rises; None if that is unknown."""
+        """Return how often a fact usually rises; None if that is unknown.
+
+        An estimate from the whole journal (``hindsight``) takes precedence over the running one (``paces``).
+        """
         pace = self.paces.get(fact)
         return self.hindsight.get(fact) or (pace.interval() if pace else None)
 
@@ -342,7 +349,10 @@ class Pairs:
     """Node → the time up to which its reports have been processed."""
 
     def take(self, values: Mapping[str, Series[Any]], counts: Mapping[str, Series[float]]) -> None:
-        """Add the reports since the previous call, in time order."""
+        """Add each node's new (counter, value) pairs to the ledger as (height, hash), in time order.
+
+        ``counts`` and ``values`` have the two time series by node.
+        """
         new_reports: list[tuple[float, str, Point]] = []
         for node, series in values.items():
             counter = counts.get(node)

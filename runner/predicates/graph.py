@@ -78,7 +78,10 @@ def components(view: View, graph: str) -> graph_algorithms.Components | None:
 
 
 def _without_escaped(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
-    """Exclude the nodes that had escaped the faults during the reachability scan."""
+    """Exclude the nodes that had escaped the faults during the reachability scan.
+
+    A node escapes briefly when it gets a new process or address, so its reachability is then arbitrary.
+    """
     return tuple(n for n in nodes if n not in view.now.escaped) if view.now.escaped else nodes
 
 
@@ -100,7 +103,11 @@ def edges_of(view: View, graph: str) -> graph_algorithms.Edges | None:
 
 
 def _is_cut(block: Mapping[str, int], cut: frozenset[tuple[int, int]], a: str, b: str) -> bool:
-    """Return whether the link from ``a`` to ``b`` is cut. A node in no block counts as unreachable."""
+    """Return whether the link from ``a`` to ``b`` is cut. A node in no block counts as unreachable.
+
+    ``block`` maps each node to its group of equally reachable nodes, and ``cut`` has the pairs of groups that
+    are cut.
+    """
     return a not in block or b not in block or (block[a], block[b]) in cut
 
 
@@ -238,7 +245,9 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     """
 
     def is_per_layer(self) -> bool:
-        """Return False for reachability, because a partition also cuts the links between layers."""
+        """Return whether each layer is checked separately: not for ``reach``, because a partition also cuts
+        the links between layers.
+        """
         return self.graph != "reach"
 
     def examine_graph(self, view: View) -> Evidence:
@@ -386,8 +395,8 @@ class Eclipsed(GraphPredicate, name="eclipsed"):
     peers: SetField
     """Nodes that surround the targets, such as the attackers."""
     above: PercentField | None = None
-    """Percentage of a target's connections that those to ``peers`` must exceed. If unset, all must lead to
-    ``peers``.
+    """A target is eclipsed if more than this percentage of its connections lead to ``peers``. If unset, all
+    of them must.
     """
 
     def examine_graph(self, view: View) -> Evidence:

@@ -134,7 +134,7 @@ def edge_connectivity(edges: Edges, nodes: tuple[str, ...]) -> int:
 
 
 def block_of(reach: Reach) -> Mapping[str, int]:
-    """Return the index of each node's block."""
+    """Map each node to the index of its block, the group of nodes in ``reach`` with the same reachability."""
     return {node: i for i, members in enumerate(reach[0]) for node in members}
 
 

@@ -35,7 +35,9 @@ def worst(outcomes: Iterable[NodeEvidence]) -> NodeEvidence:
 
 
 def exempt_nodes(view: View, needs: Needs) -> frozenset[str]:
-    """Return the clients that leave a check to their partners."""
+    """Return the clients that are not checked, because another client of their participant reports the needed
+    fact or graph.
+    """
     return view.memory.layers.exempt(_subject(view, needs))
 
 
@@ -48,6 +50,9 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
     """Split a check into one part for each layer of its targets.
 
     With ``also_whole``, a check on several layers gets a further part that spans all of them.
+
+    A layer is a kind of client, such as execution or consensus. Exempt clients are left out, because a
+    partner in their participant reports the fact for them. Targets without a layer get a part of their own.
     """
     layers = view.memory.layers
     if layers.is_plain:
@@ -83,7 +88,10 @@ def _named_alone(view: View, targets: Targets, exempt: frozenset[str]) -> frozen
 def examine(
     parts: Sequence[Part], check: Check, collect: Callable[[View, Check], tuple[Evidence, Needs]]
 ) -> tuple[Evidence, Needs]:
-    """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets."""
+    """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets.
+
+    A part is the view of one layer. Each result is (layer, evidence, required observations).
+    """
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
     results: list[tuple[str, Evidence, Needs]] = []
@@ -117,6 +125,7 @@ def examine(
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:
+    """Return the fact in the check's ``fact`` field, if it has one."""
     return (fact,) if (fact := vars(check).get("fact")) else ()
 
 

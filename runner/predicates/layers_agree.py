@@ -25,11 +25,12 @@ class LayersAgree(NodePredicate, name="layers_agree"):
     """Checks that the head of each participant's execution client belongs to the head of its beacon node.
 
     The fact ``beacon_parent`` of the execution client (since Deneb) is compared with the ``parent`` of the
-    beacon blocks. One client stands for its whole participant. A participant is exempt while a fault has
-    stopped one of the two. ``share`` counts participants.
+    beacon blocks. Selecting one client selects its whole participant. A participant is exempt while a fault
+    has stopped either client. ``share`` counts participants.
 
-    It needs declared ``participants``. Two heads with the same parent are told apart one block later. Clients
-    that have both halted agree, so combine this check with ``progress``.
+    The network must declare ``participants``. If the two clients are on different blocks with the same
+    parent, the check detects the mismatch only one block later. The check also passes if both clients have
+    halted, so combine it with ``progress``.
     """
 
     exempts_layers = True

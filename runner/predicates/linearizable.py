@@ -43,22 +43,26 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     effect at one instant between its request and its response. This finds stale reads and lost updates.
 
     An operation without a definite response may take effect at any later time, or never. The whole run is
-    checked at its end, including nodes without a quorum. Without an anomaly, the result is unknown unless:
+    checked at its end, including nodes without a quorum. If no anomaly is found, the result can still be
+    unknown, for the following reasons.
 
-    A read returned a written value, a compare-and-set succeeded, and one that expected an unwritten value was
-    rejected. A request that fails this control proves no anomaly either.
+    The result is unknown unless the workload's requests pass a self-test: a read returned a written value, a
+    compare-and-set succeeded, and a compare-and-set that expected a value that was never written was
+    rejected. A request that fails this self-test cannot prove an anomaly either.
 
-    Each node with 30 reads or more returned a value that was written at another node. Slow responses overlap,
-    and could hide separate stores.
+    The result is unknown if a node served 30 reads or more, but never returned a value that was written at
+    another node. When responses are slow, all operations overlap, and even nodes that share no data would
+    appear linearizable.
 
-    Every operation was recorded, and requests were sent during each fault of 1 s or longer.
+    The result is unknown if an operation was not recorded, or if no request was sent during a fault of 1 s or
+    longer.
 
-    No running node with a quorum failed its reads for more than 2 s and two turns while writes succeeded. All
-    nodes get 10 s after a fault begins or ends. A node that was stopped or had no quorum has until the
-    longest ``after`` deadline.
+    The result is unknown if writes succeeded while a running node with a quorum served no read for more than
+    2 s plus two of its read intervals. All nodes are excused for 10 s after a fault begins or ends. A node
+    that was stopped or had no quorum is excused until the longest ``after`` deadline.
 
-    The hosts' clocks agree within 2 s.
-    It is also unknown if a compare-and-set was rejected although its key certainly had the expected value.
+    The result is unknown unless the hosts' clocks agree within 2 s. It is also unknown if a compare-and-set
+    was rejected although its key certainly had the expected value.
     """
 
     cumulative: ClassVar[bool] = True
@@ -67,7 +71,10 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     registers: ClassVar[bool | None] = True
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Report the first anomaly, or the operations that were checked."""
+        """Report the first anomaly, or the operations that were checked.
+
+        The check needs the finished run (``load.whole``). Its result is cached on the workload.
+        """
         if load.register is None or not load.whole:
             return Evidence(gaps=(Gap("the history is checked at the end", "let the run finish"),))
         evidence: Evidence = load.register_evidence or _evidence(load, load.register, view)

@@ -64,8 +64,8 @@ class Log(NodePredicate, name="log", short="text"):
     match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)] | None = (
         None
     )
-    """Regular expression to search for, in Python syntax. A line over 4 MiB, or over 0.5 s of CPU for a
-    search, is a coverage gap.
+    """Regular expression to search for, in Python syntax. A line that is longer than 4 MiB, or takes more
+    than 0.5 s of CPU time to search, is a coverage gap.
     """
     share: ShareField = "any"
     """How many targets must log a matching line."""
@@ -87,7 +87,7 @@ class Log(NodePredicate, name="log", short="text"):
         return re.escape(self.text) if self.text is not None else str(self.match)
 
     def watched_patterns(self) -> dict[str, str]:
-        """Return the pattern."""
+        """Map the pattern's name in the journal to the regular expression to watch logs for."""
         return {self.pattern: self.expression}
 
     def examine(self, view: View) -> Evidence:
@@ -124,7 +124,10 @@ class Log(NodePredicate, name="log", short="text"):
         )
 
     def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
-        """Return the first line inside the window, or else a gap if a line straddles one of its edges."""
+        """Return the node's first matching log line inside the window, or None if there is none.
+
+        Return a gap instead if the only matching lines may have been written just outside the window.
+        """
         logs, earliest, search_start = view.memory.logs, since, since
         reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         # A line that the node was repeating anyway is not a reaction to the fault or to its end.
@@ -147,7 +150,9 @@ class Log(NodePredicate, name="log", short="text"):
 
 
 def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
-    """Return the reason why a matching line could have been missed."""
+    """Return the reason why a line that matches ``pattern`` could have been missed in the node's log, or None
+    if the log was fully searched.
+    """
     logs = view.memory.logs
     if node in view.memory.unfollowed:
         return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")

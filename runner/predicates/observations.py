@@ -94,7 +94,10 @@ def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
 
 
 def _started(view: Instant, node: str, start: float, end: float) -> float:
-    """Return the node's last restart in a period of downtime."""
+    """Return the node's last restart in a period of downtime.
+
+    A restart up to one second before ``start`` counts. Return -inf if there is none.
+    """
     return max((t for t in view.memory.restarts.get(node, ()) if start - 1 <= t <= end), default=-inf)
 
 
@@ -105,7 +108,10 @@ def is_never_observed(view: Instant, node: str, fact: str) -> bool:
 
 
 def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | None:
-    """Describe a gap in a node's observations during the window; return None if there is none."""
+    """Describe a gap in a node's observations during the window; return None if there is none.
+
+    ``view.missing`` is the fraction of the window for which the expectation excuses gaps.
+    """
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
     if (skipped := view.memory.skipped_lines.get((fact, node), -inf)) > view.since and not view.missing:

@@ -33,8 +33,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     """Checks safety: each target still has the blocks finalized before the fault, with the same hashes.
 
     The target's last finalized block from before the fault is read again inside the window. This needs a
-    query by ``$height``, or lists of recent blocks that overlap. In ``always``, every fault counts from its
-    start.
+    query by ``$height``, or lists of recent blocks that overlap. In ``always``, the check covers the blocks
+    finalized before each fault, from the start of that fault on.
     """
 
     per_layer: ClassVar[bool] = True
@@ -47,11 +47,15 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return Needs((self.fact,), when_idle="neither")
 
     def anchored_facts(self) -> tuple[str, ...]:
-        """Return the examined fact."""
+        """Return ``fact``, whose pre-fault blocks the engine must fetch again."""
         return (self.fact,)
 
     def examine(self, view: View) -> Evidence:
-        """Compare each target's finalized chain with the blocks from before the fault."""
+        """Compare each target's finalized chain with the blocks from before the fault.
+
+        A node's anchor is its last finalized block from before the fault. The node passes if nothing refutes
+        its prefix, and the anchor was read again or the node shares a later block with such a node.
+        """
         ledger = view.memory.ledgers.get(self.fact)
         if ledger is None:
             return no_points(self.fact)
@@ -157,7 +161,11 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return confirmed_until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
 
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
-        """Examine a node whose last pre-fault block was not read again; return None if the node is exempt."""
+        """Examine a node whose last pre-fault block was not read again; return None if the node is exempt.
+
+        The node is pending while the first re-read is not due yet. After that, it passes only if it shares a
+        recent block with one of the ``confirmed`` nodes.
+        """
         anchor, (height, digest) = self._anchor(view, node), ledger.tip.get(node, (-1, ""))
         if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
             behind_text = f"{self.fact} is at {height}, at {anchor:g} before"

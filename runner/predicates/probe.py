@@ -51,7 +51,7 @@ class Probe(Predicate, ActivityFields, name="probe"):
         return key_of(self.activity)
 
     def toolkit_probes(self) -> dict[str, dict[str, Any]]:
-        """Return this probe."""
+        """Map this probe's journal key to its Chaos Toolkit definition, for the engine to poll."""
         return {self.key: self.activity}
 
     def examine(self, view: View) -> Evidence:

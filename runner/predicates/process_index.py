@@ -129,7 +129,11 @@ class ProcessIndex:
             self.suspects.append(crash)
 
     def watched_until(self, node: str) -> float:
-        """Return the time up to which the node's agent is known to have reported every exit."""
+        """Return the time up to which the node's agent is known to have reported every exit.
+
+        Return inf if no report was lost. In a finished run, a node that its agent never confirmed as watched
+        counts only until the link to its host was lost, or not at all (-inf).
+        """
         host = self._hosts.get(node, "")
         if node in self._confirmed or not (self._complete and self.records_coverage):
             return self._events_lost.get(host, inf)

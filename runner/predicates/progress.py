@@ -125,12 +125,13 @@ class IntervalPredicate(NodePredicate):
 class Progress(IntervalPredicate, name="progress", short="fact"):
     """Checks liveness: ``fact`` increased at each target in the last three block intervals (at least 3 s).
 
-    That time is longer on irregular chains. In ``after``, the hold is extended until the fact has increased
-    again inside it.
+    The allowed pause is longer on chains with irregular block intervals. In ``after``, the hold is extended
+    until the fact has increased again inside it.
 
-    If ``head`` counts slots, ``during`` allows for the slots of stopped or unreachable stake. A gap between
-    blocks is then a halt only once its probability is below 1 in 10,000. That allows a gap of 8 slots without
-    a quarter of the stake, and of 15 without half. ``random: false`` turns this off.
+    If ``head`` counts slots, ``during`` allows for the slots that stay empty because their proposers are
+    stopped or unreachable. A gap between blocks is then a halt only once its probability is below 1 in
+    10,000. That allows a gap of 8 slots if a quarter of the stake is missing, and of 15 slots if half is
+    missing. ``random: false`` turns this off.
     """
 
     awaits_witness = True
@@ -167,7 +168,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return Needs((self.fact,), "current" if self.gain is None else "witness")
 
     def required_rise(self) -> RequiredRise:
-        """Return the fact and its ``gain``."""
+        """Return the fact that must rise, and the required increase (``gain``) if there is one."""
         return RequiredRise(self.fact, self.gain)
 
     def fact_to_pace(self, *, throughout: bool) -> str:
@@ -262,9 +263,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.phase not in ("after", "before") and view.memory.was_down(
                 node, max(start, now - allowance_s)
             ):
+                # A recently stopped node is exempt, unless it has stalled across several stops.
                 if self.gain is None and (stall := self._stall_across_stops(view, node, allowance_s)):
                     rises[node] = stall
                 continue
+            # Do not measure from a value that is left over from an earlier poll.
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
             if (
@@ -326,7 +329,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return max(timing.stall_s + extra_s, DUE / required_speed if required_speed else 0.0)
 
     def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
-        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed."""
+        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed.
+
+        ``node_rise.by`` is the increase, ``seen_s`` the time over which it was measured, and ``last`` the
+        time of the latest change. ``view.last`` means that the window has closed.
+        """
         if self.gain is not None:
             since = view.at(view.now.t - node_rise.seen_s)
             return observed(
@@ -372,6 +379,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
         The limit is shorter where waiting cannot help: when the window closes without any rise in it, and in
         a recovery that has had no rise yet.
+
+        ``view.last`` means that the window has closed, and ``node_rise.by`` is the increase over ``seen_s``
+        seconds.
         """
         if timing.interval_s is None:
             return False
@@ -456,9 +466,9 @@ def _speed(series: Series[float], since: float, until: float) -> float:
 class Stalled(IntervalPredicate, name="stalled", short="fact"):
     """Checks that ``fact`` has stopped increasing at each target for three block intervals (at least 3 s).
 
-    In ``during`` and ``always`` the increase counts from the window's start, except under ``not``,
-    ``exactly`` and ``at most``. Two intervals are enough for a fact that counts epochs. For a fact
-    that does not normally increase, use ``unchanged``.
+    In ``during`` and ``always``, any increase since the window opened counts, not only a recent one, unless
+    the predicate is negated or its ``share`` is ``exactly N`` or ``at most N``. Two intervals are enough for
+    a fact that counts epochs. For a fact that does not normally increase, use ``unchanged``.
     """
 
     requires_idleness = True
@@ -511,6 +521,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # A claim about the whole run does not compare the fault with normal operation.
         if timing.interval_s is None and view.phase != "always":
             return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
+        # The earliest time from which a pause counts depends on the phase.
         since = {"during": min(base, view.effect()), "always": base}.get(
             view.phase, base if self.gain else 0.0
         )

@@ -30,10 +30,10 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     A node has received a message when it logs a line that matches ``match``. The verdict also reports the
     delivery rate and the propagation times before, during and after the faults.
 
-    Messages from every node count, also from across a partition; the targets are the receivers. Messages from
-    the last ``latency`` of a window are not checked, and recovery times include ``latency``. A node need not
-    receive a message if a fault stopped it meanwhile, or during its start-up grace. In ``after``, a restarted
-    node must receive every message.
+    Messages from every node count, even from the other side of a partition; the targets are the receivers.
+    Messages from the last ``latency`` of a window are not checked, and recovery times include ``latency``. A
+    node need not receive a message if a fault stopped it meanwhile, or during its start-up grace. In
+    ``after``, a restarted node must receive every message.
 
     A line is timed by its timestamp: a time of day (``10:15:02.347``, with any date and time zone) or a Unix
     time in s, ms, µs or ns. The timestamp must precede the ID, or be in a top-level JSON or logfmt field
@@ -73,7 +73,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         return self.match
 
     def watched_patterns(self) -> dict[str, str]:
-        """Return the pattern."""
+        """Map the pattern's name in the journal to the regular expression to watch logs for."""
         return {self.pattern: self.expression}
 
     def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:

@@ -83,9 +83,10 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
     Only slots inside the window count, so the window must be longer than ``over``. A block that was
     reorganized away counts as missed. This needs the facts ``head`` and ``parent``, and the unit ``slot``.
 
-    The slots since the head arrived count as missed too. A slot whose block no node reported as its head is
-    counted both ways, so poll at least twice per slot. In ``after``, a failure is always long enough to be a
-    relapse.
+    Slots that have passed since a target's latest block count as missed too. If no node reported a slot's
+    block as its head, that slot may or may not have been missed, which can make the result unknown; poll at
+    least twice per slot to avoid this. In ``after``, exceeding the limit after the recovery always counts as
+    a relapse, however brief it is.
     """
 
     exempts_layers = True
@@ -99,11 +100,11 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         return Needs((PARENT, HEAD))
 
     def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
-        """Return ``over``."""
+        """Return the length of the sliding period (``over``) in seconds."""
         return self.over.seconds(units)
 
     def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
-        """Require a window that is longer than ``over``."""
+        """Return why the window is too short for ``over``, or an empty string if it is long enough."""
         if window_s > (over_s := self.over.seconds(units)):
             return ""
         return f"'over' is {over_s:g} s, but the window lasts only about {window_s:g} s"
@@ -168,12 +169,13 @@ class Proposed(SlotPredicate, name="proposed"):
     running beacon nodes have that block on their chain.
 
     Validator indices belong to the participants in consecutive ranges. The result is unknown if the ranges do
-    not add up to the fact ``validators``, or if no slot was missed, so that a target cannot have had a turn.
-    This also needs the facts ``head``, ``parent`` and ``proposer``, and the unit ``slot``.
+    not add up to the fact ``validators``, or if a target has no block although no slot was missed, which
+    means that it has not had a turn to propose. This also needs the facts ``head``, ``parent`` and
+    ``proposer``, and the unit ``slot``.
 
-    Seatrial cannot check the order or the single sizes of the ranges. Proposers are drawn at random, so allow
-    enough slots. With four equal participants, the probability that at least one has no turn in 32 slots is 1
-    in 2,500.
+    Seatrial checks only the total number of validators, not the order or the size of each participant's
+    range. Proposers are drawn at random, so allow enough slots. With four equal participants, the probability
+    that at least one has no turn in 32 slots is 1 in 2,500.
     """
 
     awaits_witness = True
@@ -190,7 +192,7 @@ class Proposed(SlotPredicate, name="proposed"):
         return Needs((HEAD, PROPOSER), "witness")
 
     def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
-        """Require one item of ``validators`` per participant."""
+        """Return a message if ``validators`` lacks one item per participant, or else an empty string."""
         if not self.validators or proposers in (None, len(self.validators)):
             return ""
         return f"'validators' has {len(self.validators)} items for {proposers} participants"
@@ -253,7 +255,10 @@ def _owners(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
 
 
 def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
-    """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved."""
+    """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved.
+
+    The participant passes if most beacon nodes have a block by one of its validators (``indices``).
+    """
     with_block = unknown = without_block = 0
     for period in periods:
         proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []

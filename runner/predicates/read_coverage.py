@@ -22,7 +22,11 @@ _OLD_ENOUGH = 10
 
 
 def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
-    """Return the coverage and gaps of the reads since the window opened."""
+    """Return the coverage and gaps of the reads since the window opened.
+
+    ``load.audits`` is false for an old journal, which does not name its readers. ``load.whole`` means that
+    the run has finished.
+    """
     reads, window = load.reads, (view.since, view.now.t)
     pairs = {
         (writer, reader)

@@ -15,6 +15,8 @@ def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> l
 
     ``reads`` has the sorted times of the reads that it served. A node that never serves again is not excused.
     If another fault hits it before the deadline, the later deadline applies.
+
+    ``loads.excused`` has the periods in which a node need not serve, each including the start-up grace.
     """
     intervals: list[Span] = []
     excused = loads.excused.get(node, ())

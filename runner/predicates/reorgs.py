@@ -103,7 +103,11 @@ class _NodeReorgs:
             self.tip, self._top, self._tip_seen = tip[0], max(self._top, tip[0]), t
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
-        """Return the least and the greatest number of blocks that a reorg replaced."""
+        """Return the least and the greatest number of blocks that a reorg replaced.
+
+        The heights ``lowest`` to ``highest`` were certainly replaced. At most those above ``intact``, up to
+        ``top``, were.
+        """
         least, most = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
         if not self._empty:
             return least, most
@@ -160,7 +164,11 @@ class _NodeReorgs:
         self.reorgs.append(_Reorg(old.last_seen, t, height, height, top, is_buried=old.is_buried))
 
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
-        """Check whether the lower of two replaced blocks may have been orphaned by a block between them."""
+        """Check whether the lower of two replaced blocks may have been orphaned by a block between them.
+
+        If so, the block ``old`` at ``height`` belongs to another reorg than ``reorg``. A buried block had a
+        descendant, so it was not a lone orphan.
+        """
         if height < reorg.lowest:
             is_buried, low, high, seen_at = old.is_buried, height, reorg.lowest, reorg.after
         else:
@@ -176,7 +184,11 @@ class _NodeReorgs:
         )
 
     def _kept(self, t: float, height: int, old: _Block) -> None:
-        """Use a block that was found unchanged to narrow the bounds of the rewind and of recent reorgs."""
+        """Use a block that was found unchanged to narrow the bounds of the rewind and of recent reorgs.
+
+        A rewind is a restart below the former tip. Of a reorg, ``intact`` is the greatest height known to be
+        kept, and ``top`` the greatest that may have been replaced.
+        """
         if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
             self.rewind = rewind._replace(replayed=height, checked=t)
         for reorg in self._since(old):

@@ -210,6 +210,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
 
 def _gap(text: str, remedy: str) -> Evidence:
+    """Return evidence that consists of one coverage gap."""
     return Evidence(gaps=(Gap(text, remedy),))
 
 

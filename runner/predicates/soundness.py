@@ -37,6 +37,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
         finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
+    # An error in custom code makes the result unknown, unless other nodes already refute the expression.
     is_refuted = evidence.nodes and finding.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
     if evidence.error and not is_refuted:
         finding = Finding(Answer.UNKNOWN, evidence.error, nodes=finding.nodes, remedy=FIX_CUSTOM_CODE)
@@ -73,7 +74,11 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
 
 
 def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
-    """Replace node results for which the predicate's required observations are missing."""
+    """Replace node results for which the predicate's required observations are missing.
+
+    ``needs.kind`` says which outcome stands despite a gap: a mismatch for ``history`` and ``response``, a
+    match for ``witness``, and none for ``current``.
+    """
     if not needs.facts and needs.kind != "response":
         return nodes
     unobserved = {
@@ -125,7 +130,10 @@ def is_overdue(view: View, silent_since: float) -> bool:
 
 
 def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Finding:
-    """Derive the result from the outcomes of single nodes."""
+    """Derive the result from the outcomes of single nodes.
+
+    It is held or violated only if ``share`` gives the same result whether the unobserved nodes pass or fail.
+    """
     if not nodes:
         return NO_TARGETS
     silent_since = view.memory.visibility.silent
@@ -135,9 +143,11 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     overdue = (
         {node: t for node, t in silent.items() if is_overdue(view, t)} if needs.kind == "response" else {}
     )
+    # Where any response would do, a node that stays silent for too long fails.
     if overdue:
         nodes = {**nodes, **{node: (Observed.MISMATCH, nodes[node][1]) for node in overdue}}
     share, total = parse_share(evidence.share), len(nodes)
+    # An outdated response must not break a count such as 'exactly 1' leader.
     if share.is_capped and needs.kind == "current" and needs.facts:
         matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
         if not share.accepts(matching, total):

@@ -13,8 +13,8 @@ from runner.predicates.visibility import resolution_s
 class Unchanged(NodePredicate, name="unchanged", short="fact"):
     """Checks that ``fact`` keeps its value at each target throughout the window, including across restarts.
 
-    Use it for a Raft term, a leader or a node id. Facts are compared as ``observe`` reads them: a list by its
-    length, and "1.10" as the number 1.1.
+    Use it for a Raft term, a leader or a node id. Facts are compared after ``observe`` has converted them: a
+    list becomes its length, and the string "1.10" becomes the number 1.1.
     """
 
     delay_can_violate = True
@@ -48,7 +48,10 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         return min(view.now.t, memory.visibility.first_current(node, self.fact, since))
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
-        """Find the first change of the fact at a node, counting a replaced block as a change."""
+        """Find the first change of the fact at a node, counting a replaced block as a change.
+
+        Return a mismatch for a change, a gap if the change may precede the window, and otherwise a match.
+        """
         start = self._baseline_time(view, node)
         values = view.memory.values(self.fact, node, start)
         if not values:

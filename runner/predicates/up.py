@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 class Up(NodePredicate, name="up"):
     """Checks that the targets run and respond, and have passed their ``ready`` check since they started.
 
-    A node that is silent for longer than the resolution (2 s) is not up. Neither is a node that a fault has
-    stopped, if the target fields name it.
+    A node that does not respond for longer than the time resolution (2 s) is not up. Neither is a node that a
+    fault has stopped, if the target fields name it.
     """
 
     requires_activity = True

@@ -23,7 +23,11 @@ class View(Instant):
     """An instant of a window, with queries for targets and facts."""
 
     def effect(self, *, first: bool = False) -> float:
-        """Return when samples began to show the fault (``first``: its first flap), or the window's start."""
+        """Return the time of the first sample after the fault took effect, or else the window's start.
+
+        For a flapping fault, ``first`` selects its first activation (``counted``) instead of its latest
+        (``onset``).
+        """
         start = self.counted if first else self.onset
         return self.since if start is None else start + self.sample_s
 

@@ -46,10 +46,15 @@ class Visibility:
             spans.append((since, inf))
 
     def resume(self, t: float, *, node: str = "", fact: str = "") -> None:
-        """End the matching interruption, if there is one."""
+        """End the matching interruption, if there is one.
+
+        An interruption is keyed by ``node`` and ``fact``, and is open while its end is inf. When a whole node
+        resumes, the single polls that ``fall_silent`` set aside count again.
+        """
         spans = self._spans.get((node, fact))
         if spans and spans[-1][1] == inf:
             spans[-1] = spans[-1][0], t
+        # Only if the whole node resumes, not just one of its facts.
         for polled_fact, poll in () if fact else self._lone_polls.get(node, {}).items():
             self.polls[polled_fact][node] = [poll]
 

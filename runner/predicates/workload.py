@@ -124,7 +124,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
 class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
     """Checks that no acknowledged write is stored twice at the end of the run.
 
-    It needs a 'find' that reads blocks, or a program that counts.
+    The workload's 'find' must read blocks, or be a program that reports duplicates (``counts: true``).
     """
 
     whole_run: ClassVar[bool] = True
@@ -155,8 +155,8 @@ class Included(ReadBackPredicate, name="included", short="load"):
     scheduled time, at the first node that had the block.
 
     Only blocks of the final chain count, and waiting for confirmations ('behind') is not latency. ``during``
-    and ``always`` evaluate the whole window, ``after`` the latest writes at each sample. It needs a 'find'
-    that reads blocks.
+    and ``always`` evaluate the whole window; ``after`` evaluates the latest writes at each sample. The
+    workload's 'find' must read blocks.
     """
 
     delay_can_violate = True
@@ -166,7 +166,11 @@ class Included(ReadBackPredicate, name="included", short="load"):
     """Maximum time from a write's scheduled send time to its inclusion in a block."""
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Count the writes that were scheduled in the evaluated interval."""
+        """Count the writes that were scheduled in the evaluated interval.
+
+        The result is a violation only if too few writes were in time even when all writes with an uncertain
+        or unrecorded time count as in time.
+        """
         if not load.walks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
@@ -199,8 +203,8 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
     other nodes.
 
     It uses the workload's 'read', across all writer-reader pairs. A failed read is not stale, but the result
-    is unknown if a running node with a quorum answers no read of a pair for more than 2 s. A node that was
-    stopped or had no quorum has 10 s to serve again, or until the longest ``after`` deadline.
+    is unknown if a running node with a quorum answers no read of one writer's keys for more than 2 s. A node
+    that was stopped or had no quorum has 10 s to serve again, or until the longest ``after`` deadline.
     """
 
     cumulative: ClassVar[bool] = True
@@ -256,6 +260,7 @@ def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) ->
 
 
 def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
+    """Return whether the window is too young to have had enough requests."""
     return view.now.t - view.since < recent_s(load, len(load.streams)) + rules.SHORTEST_FAULT_S
 
 

@@ -83,7 +83,11 @@ def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
 
 
 def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
-    """Require the final read-back, from every node that should be running or from at least one."""
+    """Require the final read-back, from every node that should be running or from at least one.
+
+    ``load.walks`` means that 'find' reads blocks, and ``load.audits`` is false for an old journal that read
+    them only once.
+    """
     unread = missing(load).unread
     required = len(load.running_readers)
     gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")

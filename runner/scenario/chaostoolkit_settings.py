@@ -58,8 +58,9 @@ class ControlFields(Values):
 class ToolkitFields(Values):
     """Settings for Chaos Toolkit activities and probes, passed to Chaos Toolkit unchanged.
 
-    They are validated before anything starts, so ``configuration`` cannot query nodes. Each call of a control
-    runs in a new process. A failed rollback gives exit code 5. Processes that a rollback starts keep running.
+    These settings are validated before any node starts, so ``configuration`` cannot query nodes. Each call of
+    a control runs in a new process. A failed rollback gives exit code 5. Processes that a rollback starts
+    keep running.
     """
 
     configuration: dict[str, Any] = Field(default_factory=dict)

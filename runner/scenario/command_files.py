@@ -145,6 +145,7 @@ class CommandFiles:
         _add_search_paths(self._python_path, filter(os.path.isdir, paths))
 
     def _import_roots(self, script_folder: str) -> list[str]:
+        """Return the folders in which Python may look for a script's imports."""
         return self._candidate_paths([".", script_folder, *self._python_path], self._bases)
 
     def _module_files(self, name: str, roots: Sequence[str]) -> list[str]:
@@ -162,6 +163,7 @@ class CommandFiles:
         return [path for path in paths if not path.startswith(_VIRTUAL) or self._is_local(path)]
 
     def _is_local(self, path: str) -> bool:
+        """Return whether a path is the command's working folder or lies below it."""
         return f"{path}/".startswith(f"{self._folder}/")
 
 

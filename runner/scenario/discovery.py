@@ -45,7 +45,11 @@ _REPLACEMENT_KEYS = ("waits", "version", "versions")
 def read_discovered(
     raw: Any, loc: Loc, kind: type[DiscoveredGroup], network: Mapping[str, Any], context: Context
 ) -> ParsedGroup | None:
-    """Parse a group with the driver's model ``kind``. It has no members before discovery."""
+    """Parse a group with the driver's model ``kind``. It has no members before discovery.
+
+    ``kind.refused`` has further keys that the driver rejects, and ``fields.wrong`` yields its own validation
+    problems.
+    """
     driver = network["driver"]
     if not isinstance(raw, dict):
         example = "{group: validators, find: {labels: {app: validator}}}"
@@ -88,7 +92,11 @@ def read_discovered(
 
 
 def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
-    """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``."""
+    """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``.
+
+    ``fields.starred`` is the key of ``find`` that may end in ``*``, ``fields.found`` has the discovered
+    nodes, and ``fields.one`` is the driver's noun for a node.
+    """
     for keys, text in _strings_in(find):
         text_loc = (*loc, "find", *keys)
         if "$" in expand(text, ""):
@@ -163,7 +171,7 @@ def _metadata_source(source: MetadataSource | None) -> dict[str, str]:
 
 
 def group_path(network: Mapping[str, Any], group: str) -> Loc:
-    """Return the path of the named group within the network's data."""
+    """Return the document path of the named group within the network's data; empty if there is none."""
     nodes = network["nodes"]
     names = [raw_group.get("group", "nodes") for raw_group in ensure_list(nodes)]
     if group not in names:

@@ -27,7 +27,11 @@ def drivers_with_key(key: str) -> list[str]:
 
 
 def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> dict[str, Any]:
-    """Parse a network's driver-specific keys into plain data."""
+    """Parse a network's driver-specific keys into plain data.
+
+    The driver's model lists its required keys in ``needed``, and the keys that can replace each in
+    ``instead``.
+    """
     fields = driver_keys(driver)
     driver_fields = tuple(fields.model_fields)
     present = {*raw, *generated_settings(raw)}

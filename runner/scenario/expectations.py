@@ -179,7 +179,11 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
 
 
 def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectation, ...]:
-    """Return the valid expectations, with default names such as ``after split 2`` filled in."""
+    """Return the valid expectations, with default names such as ``after split 2`` filled in.
+
+    ``made`` is the parsed expectation, or None if it is invalid, and ``made.of`` is the step that it refers
+    to.
+    """
     from dataclasses import replace
 
     taken = {other.made.name for other in expectations if other.made is not None and other.made.name}

@@ -140,6 +140,7 @@ def _is_matrix(rows: Sequence[Sequence[str]]) -> bool:
 
 
 def _cell_kind(cell: str, names: Collection[str]) -> str:
+    """Classify a cell as a node name, an integer, another number or text."""
     if cell in names:
         return "node"
     return "integer" if cell.isdecimal() else "number" if NUMBER.fullmatch(cell) else "text"

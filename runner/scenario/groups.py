@@ -104,6 +104,7 @@ class GroupFields(Values):
 
     @model_validator(mode="after")
     def _names_of_many(self) -> GroupFields:
+        """Reject a name prefix without a node count."""
         if self.names is not None and self.count is None:
             raise ValueError("'names' is a prefix for numbered nodes: add 'count'")
         return self
@@ -127,7 +128,10 @@ class ParsedGroup:
 def read_groups(
     raw: Any, loc: Loc, read: Callable[[Any, Loc], ParsedGroup | None], context: Context
 ) -> tuple[tuple[ParsedGroup, ...], bool]:
-    """Parse each group with ``read``. Return the groups and whether all their members are known."""
+    """Parse each group with ``read``. Return the groups and whether all their members are known.
+
+    A group's ``sure`` says whether its members are known, and ``made`` is None if it is invalid.
+    """
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
             loc,
@@ -165,7 +169,10 @@ def read_groups(
 
 
 def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:
-    """Report a helper group that has no name, or that has a stake."""
+    """Report a helper group that has no name, or that has a stake.
+
+    ``group.made`` is the parsed group, or None if it is invalid.
+    """
     if group.made is None or not group.made.helper:
         return
     if "group" not in raw:
@@ -229,6 +236,7 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     else:
         _check_program(fields, verbatim, loc, context)
     check_ready(fields.ready, loc, context)
+    # Only a network with an inventory of remote hosts needs absolute paths.
     for key in ("data", "log") if context.hosts is not None else ():
         if (path := getattr(fields, key)) is not None and not path.startswith("/"):
             text = f"'{path}' is a path on the node's host and must be absolute"
@@ -247,7 +255,10 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
 
 
 def with_observe(made: Group | None, raw: Mapping[str, Any], loc: Loc, context: Context) -> Group | None:
-    """Return the group with its own ``observe`` settings, if any, or None if they are invalid."""
+    """Return the group with its own ``observe`` settings, if any, or None if they are invalid.
+
+    ``made`` is the parsed group, or None if it is already invalid.
+    """
     if "observe" not in raw:
         return made
     observe = read_observe(raw["observe"], (*loc, "observe"), made.ports if made else {}, context)

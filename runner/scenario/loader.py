@@ -158,12 +158,17 @@ def _check(
     notes: list[str] | None = None,
     allow_exec: bool = False,
 ) -> tuple[Scenario | None, list[Problem]]:
-    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``."""
+    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``.
+
+    ``origin`` is the source metadata of a stored run. Return the scenario, or None if it is invalid, and all
+    problems.
+    """
     document = assembly.document
     report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )
+    # Positions with a YAML error count as reported, and get no follow-on errors.
     report.places.update(report.settled)
     if not isinstance(document.data, dict):
         if document.data is not None:

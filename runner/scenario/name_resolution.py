@@ -58,7 +58,11 @@ class Names:
 def collect_names(
     groups: Sequence[ParsedGroup], complete: bool, units: Mapping[str, float], context: Context
 ) -> Names:
-    """Collect node and group names, and report collisions."""
+    """Collect node and group names, and report collisions.
+
+    ``complete`` means that all nodes are known. A group's ``made`` is None if it is invalid, and has ``find``
+    if its nodes already exist.
+    """
     names = Names(units=units, complete=complete)
     kind_by_name: dict[str, str] = {}
     by_group: dict[str, tuple[str, ...]] = {}

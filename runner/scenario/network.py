@@ -74,7 +74,11 @@ class ParsedNetwork:
 
 
 def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
-    """Parse the network at ``loc`` as far as possible, and add problems to the context's report."""
+    """Parse the network at ``loc`` as far as possible, and add problems to the context's report.
+
+    The result has a ``Network`` only if all groups are valid (``made``), and their nodes are known or will be
+    discovered.
+    """
     if not isinstance(raw, dict):
         if raw is not None:
             context.report.add(
@@ -239,7 +243,11 @@ def _seconds_if_known(duration: Duration, units: Mapping[str, float]) -> float |
 def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
-    """Return the network's queries and the available facts. Either is None if unknown."""
+    """Return the network's queries and the available facts. Either is None if unknown.
+
+    ``group.made`` is a parsed group, or None if it is invalid. Without any query, only the facts that the
+    kernel shows are available, unless the devnet's own observer applies.
+    """
     ports = next(
         (
             dict(group.made.ports)

@@ -121,6 +121,7 @@ def _list_problems(
     """Yield, for each node-dependent list, the first node for which it cannot be built."""
     choose = partial(select, pool=pool)
     for key, node_list in group.lists.items():
+        # A list that is the same for every node is skipped.
         for name in group.members if differs_by_node(node_list) else ():
             try:
                 listed_nodes(node_list, name, all_nodes, choose)

@@ -74,6 +74,7 @@ def read_observe(
     all_queries = _with_layer(
         tuple(query for queries in parsed for query in queries or ()), ensure_list(raw), loc, context
     )
+    # An invalid item (None) may have provided a fact, so check fact parameters only if all items are valid.
     for index, queries in enumerate(parsed) if None not in parsed else ():
         earlier = [query for previous in parsed[:index] for query in previous or ()]
         _check_fact_parameters(
@@ -199,7 +200,10 @@ def _peer_facts(fields: ObserveFields) -> dict[str, str]:
 
 
 def request_of(fields: ObserveFields | RequestFields) -> Observe:
-    """Extract the request that an observer query or a workload sends to a node."""
+    """Extract the request that an observer query or a workload sends to a node.
+
+    ``sent`` wraps the POST body in a tuple, so that a null body differs from no body.
+    """
     credentials = {
         key: value and value.model_dump(exclude_none=True)
         for key in ("login", "token")

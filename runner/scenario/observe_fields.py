@@ -302,6 +302,7 @@ def _check_grpc(fields: ObserveFields, report: Callable[..., None]) -> None:
 
 def _check_graphs(fields: ObserveFields, kind: str, report: Callable[..., None]) -> None:
     """Report ``graphs`` or ``id`` in a query that returns no JSON, and graph names that are built in."""
+    # Only 'log' and 'prometheus' queries return no JSON.
     for key in ("graphs", "id") if kind in ("log", "prometheus") else ():
         if getattr(fields, key):
             report(f"'{key}' cannot be used with '{kind}': move it to a query that returns JSON", key)

@@ -124,7 +124,11 @@ def _include_network_file(
 
 
 def _graft(document: Document, loc: Loc, inner: Document) -> None:
-    """Insert another document's data and positions at ``loc``, whose parent must exist."""
+    """Insert another document's data and positions at ``loc``, whose parent must exist.
+
+    Besides the positions of values and keys, it copies the scalars' source texts (``words``) and trailing
+    comments (``cut``).
+    """
     _drop_positions(document, loc)
     parent = document.data
     for part in loc[:-1]:
@@ -232,7 +236,10 @@ def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> L
 
 
 def parameters_of(whole: Assembly, given: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Position]]:
-    """Return the parameter values, with ``--param`` overrides applied, and their source positions."""
+    """Return the parameter values, with ``--param`` overrides applied, and their source positions.
+
+    ``whole`` is the assembled scenario document, and ``given`` has the ``--param`` values by name.
+    """
     data = whole.document.data
     raw = data.get("parameters") if isinstance(data, dict) else None
     values = dict(raw) if isinstance(raw, dict) else {}

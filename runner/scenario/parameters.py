@@ -181,7 +181,11 @@ class Substitution:
         return text
 
     def _expand_reference(self, reference: str, name: str, loc: Loc, per_node: bool, in_command: bool) -> str:
-        """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown."""
+        """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown.
+
+        A parameter is replaced by its value. In a ``per_node`` section, a node variable is left for the
+        driver. Any other name is reported.
+        """
         suffix = reference[1 + len(name) :]
         parameter = name
         while parameter not in self.values and "-" in parameter:

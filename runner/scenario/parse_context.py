@@ -106,7 +106,10 @@ class Context:
         )
 
     def free_text(self, loc: Loc) -> None:
-        """Reject unquoted text that YAML truncated at `` #``, probably against the author's intent."""
+        """Reject unquoted text that YAML truncated at `` #``, probably against the author's intent.
+
+        ``cut`` has the comment that follows each unquoted scalar, by document path.
+        """
         if loc in self.cut:
             self.report.add(
                 loc,
@@ -116,6 +119,7 @@ class Context:
 
 
 def _reads_graph(model: BaseModel, graph: str) -> bool:
+    """Return whether a model's ``graph`` field names a graph that it really reads."""
     return graph in model.graphs_needed() if isinstance(model, Fault) else isinstance(model, Predicate | Is)
 
 

@@ -21,16 +21,18 @@ from runner.scenario.pydantic_errors import validate_model
 class ParticipantFields(Values):
     """Declares which nodes are clients of the same participant. A list is short for ``of``.
 
-    Partitions, ``pick``, percentages, ``f``, ``churn``, quorums and ``limits`` then count participants; one
-    is hit if any of its clients is. ``onset``, ``heal`` and ``roll`` proceed participant by participant.
-    Filters such as ``where`` and ``but`` apply to single clients.
+    Partitions, ``pick``, percentages, ``f``, ``churn``, quorums and ``limits`` then count participants
+    instead of nodes. A participant counts as faulted if any of its clients is. ``onset``, ``heal`` and
+    ``roll`` proceed participant by participant. Filters such as ``where`` and ``but`` apply to single
+    clients.
 
-    Set ``stake`` on one of the groups; it is the whole participant's. A client without a zone takes that of
-    its partners. A node of any other group counts as a participant by itself.
+    Set ``stake`` on one of the groups; the value applies to the whole participant. A client without a zone
+    takes the zone of the participant's other clients. A node of any other group counts as a participant by
+    itself.
 
-    ``cut``, ``link``, ``reset`` and ``network.links`` affect the links inside a participant only if their two
-    sets have no layer in common, or lie within one participant. A partition cuts them only if its ``sides``
-    or zones separate two partners.
+    ``cut``, ``link``, ``reset`` and ``network.links`` affect the links inside a participant only if the two
+    selected sets of nodes have no layer in common, or both lie within one participant. A partition cuts such
+    links only if its ``sides`` or zones separate two clients of the participant.
     """
 
     of: NamesField

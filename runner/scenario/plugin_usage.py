@@ -49,7 +49,10 @@ class PluginUsage:
         return registry.problem(name) or missing
 
     def add(self, plugin: Plugin | None) -> None:
-        """Record the use of a plug-in; None stands for a built-in."""
+        """Record the use of a plug-in; None stands for a built-in.
+
+        Add a warning if the stored run used another version of the plug-in.
+        """
         if plugin is None or plugin in self._used:
             return
         self._used[plugin] = None

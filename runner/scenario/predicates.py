@@ -94,6 +94,7 @@ def _is_fact(name: str, context: Context) -> bool:
 
 
 def _unknown_name_message(word: str, context: Context) -> str:
+    """Return the error for an unknown name in a condition: a plug-in's problem, or a suggestion."""
     if plugin_problem := catalogue().problem(word):
         return plugin_problem
     known_names = [

@@ -87,7 +87,10 @@ def is_external(use: str, context: Context) -> bool:
 def read_external(
     use: str, loc: Loc, context: Context, parser: Callable[[PresetFile], Parsed | None]
 ) -> Parsed | None:
-    """Parse an external preset. If it is invalid, report its problems and return None."""
+    """Parse an external preset. If it is invalid, report its problems and return None.
+
+    ``use`` is the preset's name or path. ``loc[0]`` is the section that uses it: ``network`` or ``workload``.
+    """
     if context.in_preset:
         context.report.add(loc, f"a preset can use only bundled presets, not '{use}': copy its queries")
         return None

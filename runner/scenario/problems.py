@@ -70,11 +70,17 @@ class Report:
         self.found.append(Problem(position.file, position.line, position.column, message + self.note(loc)))
 
     def found_within(self, loc: Loc) -> bool:
-        """Return whether a problem was reported at or below ``loc``."""
+        """Return whether a problem was reported at or below ``loc``.
+
+        ``ways`` has the document paths of all reported problems.
+        """
         return any(reported[: len(loc)] == loc for reported in self.ways)
 
     def found_at(self, loc: Loc) -> bool:
-        """Return whether a problem was reported for the key or the value at ``loc``."""
+        """Return whether a problem was reported for the key or the value at ``loc``.
+
+        ``places`` has the source positions of all reported problems.
+        """
         return not self.places.isdisjoint((self.where(loc, True), self.where(loc, False)))
 
 
@@ -96,7 +102,10 @@ def closest_name(word: str, known: Iterable[str]) -> str:
 
 
 def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
-    """Return whether an unknown key looks like ``key``, to avoid also reporting ``key`` as missing."""
+    """Return whether an unknown key looks like ``key``, to avoid also reporting ``key`` as missing.
+
+    ``written`` has the keys in the document, and ``known`` the valid keys.
+    """
     names = list(known)
     return any(
         written_key not in names and difflib.get_close_matches(written_key, names, 1, 0.6) == [key]

@@ -66,6 +66,7 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
 
 def _field_accepting_list(cls: type[BaseModel], raw: Any) -> str | None:
     """Find the field that would accept a list which was wrongly given in place of a mapping."""
+    # Only a list that is given to a model with a short form can be this mistake.
     for key in keys_of(cls) if isinstance(raw, list) and getattr(cls, "short", None) else ():
         with suppress(ValidationError):
             cls.model_validate({key: raw})

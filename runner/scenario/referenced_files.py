@@ -39,7 +39,11 @@ class Reference:
 
 
 def references(scenario: Scenario) -> list[Reference]:
-    """Return the referenced files that exist now. Credentials (``{file: PATH}``) are not inputs."""
+    """Return the referenced files that exist now. Credentials (``{file: PATH}``) are not inputs.
+
+    A file belongs to the release if the nodes use it, and otherwise to the test. A mention is (keys that lead
+    to a value, its strings). ``program.beside`` has the possible paths of an external program.
+    """
     is_release_by_path: dict[str, bool] = {}
     node_names = [name for group in scenario.network.groups for name in group.members]
     folders: set[str] = set()

@@ -103,6 +103,7 @@ def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
 
 
 def _with_reversal(request: Request) -> list[Request]:
+    """Return the request, followed by the request that undoes it, if any."""
     return [request, *([request.reversal.request] if request.reversal else [])]
 
 

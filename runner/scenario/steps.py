@@ -133,6 +133,7 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
 
 
 def _is_field(kind: str, key: str, context: Context) -> bool:
+    """Return whether ``key`` is a field of the fault called ``kind``."""
     return kind in context.faults and key in keys_of(context.faults[kind])
 
 
@@ -158,7 +159,11 @@ def _check_step(
     fault_class: type[Fault] | None,
     context: Context,
 ) -> None:
-    """Check the fields of one step against each other and against its fault."""
+    """Check the fields of one step against each other and against its fault.
+
+    A fault can run outside the agents (``beside``), be instantaneous (``momentary``), be permanent without
+    ``for`` (``stays``), or schedule its own targets (``timed``). Each kind rejects other keys.
+    """
 
     def report_key(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)

@@ -83,6 +83,7 @@ def _duration_s(step: Step, names: Names) -> float | None:
 
 
 def _any_start(parsed_steps: Sequence[ParsedStep]) -> bool:
+    """Return whether any step can start waiting nodes."""
     return any(parsed.kind in ("start", "churn", "twins") for parsed in parsed_steps)
 
 

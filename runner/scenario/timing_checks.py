@@ -93,6 +93,8 @@ class _TimeResolver:
         """Return a step's minimum duration, including repeats, and whether it is exact.
 
         The duration is None if the step lasts until the end of the run.
+
+        ``until``, ``roll`` and a fault that runs outside the agents (``beside``) make the duration inexact.
         """
         if step.lasting == "rest":
             return None, True
@@ -136,6 +138,8 @@ class _TimeResolver:
         """Resolve a time relative to the start or end of the step ``other``, which has these ``times``.
 
         Return the time and whether it is exact, or None after reporting that it cannot be scheduled.
+
+        The end of a fault that runs outside the agents (``beside``) is not known in advance.
         """
         offset_s = 0.0
         step = other.step
@@ -232,7 +236,10 @@ def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) ->
 
 
 def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: Context) -> None:
-    """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end."""
+    """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end.
+
+    A fault that runs outside the agents (``beside``), such as an activity, has no active period.
+    """
     resolver = _TimeResolver(names, context)
     for expectation in expected:
         if expectation.phase not in ("during", "after"):
@@ -270,7 +277,11 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
 
 
 def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:
-    """Return whether a step is instantaneous."""
+    """Return whether a step is instantaneous.
+
+    A fault that ``stays``, such as an upgrade, is a permanent switch if it has no ``for`` and no ``onset``. A
+    step with ``roll`` always takes time.
+    """
     stays = step.fault.stays and step.lasting is None and step.onset is None
     return (parsed.momentary or stays) and step.roll is None
 

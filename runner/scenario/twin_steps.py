@@ -16,7 +16,10 @@ from runner.scenario.steps import ParsedStep
 
 
 def check_twins(drafts: Iterable[ParsedStep], network: Network, context: Context) -> None:
-    """Report ``twins`` steps that cannot run as written."""
+    """Report ``twins`` steps that cannot run as written.
+
+    ``drafts`` are the parsed steps of the timeline.
+    """
     used: set[str] = set()
     for parsed in drafts:
         if parsed.step is None or not isinstance(twins := parsed.step.fault, Twins):

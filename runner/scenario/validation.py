@@ -238,7 +238,11 @@ class Checker:
         sweep: Mapping[str, tuple[str, ...]],
         workload: tuple[Workload, ...],
     ) -> Scenario | None:
-        """Assemble the validated parts, and the ``resolved`` document that a run stores."""
+        """Assemble the validated parts, and the ``resolved`` document that a run stores.
+
+        ``whole`` is the assembled document with its file and folders. ``origin`` has the source metadata of a
+        stored run, which takes precedence.
+        """
         assert parsed_network.network is not None
         if top is None:
             return None

@@ -53,7 +53,10 @@ def check_versions(
 
 
 def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
-    """Report upgrades to a version that no group defines."""
+    """Report upgrades to a version that no group defines.
+
+    ``drafts`` are the parsed steps of the timeline.
+    """
     known_versions = sorted(
         {
             version

@@ -231,7 +231,11 @@ def _read_lookup(
 def _read_custom_lookup(
     key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context
 ) -> RequestTemplate | None:
-    """Parse a custom ``find`` or ``read``, and check its use of ``$key``, ``$hash`` and ``value``."""
+    """Parse a custom ``find`` or ``read``, and check its use of ``$key``, ``$hash`` and ``value``.
+
+    ``key`` is ``find`` or ``read``. ``value.place`` is the JSON path of the expected value, which a lookup by
+    block height cannot have.
+    """
     request = parse_request(fields, raw[key], (*loc, key), context)
     if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
         text = (

@@ -22,7 +22,11 @@ if TYPE_CHECKING:
 
 
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
-    """Check each workload predicate against the declared workloads."""
+    """Check each workload predicate against the declared workloads.
+
+    ``context.of_loads`` has the predicates with their document paths. ``predicate.lookup`` names the workload
+    request that a predicate needs.
+    """
     for predicate, loc in context.of_loads:
         matching = [workload for workload in loads if predicate.load in (None, workload.name)]
         applicable = [
@@ -55,7 +59,7 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
 def check_availability(
     expected: Sequence[ParsedExpectation], loads: Sequence[Workload], context: Context
 ) -> None:
-    """Require something for ``available`` to examine."""
+    """Report each ``available`` predicate without a ``fact`` if the scenario has no workload either."""
     for expectation in expected if not loads else ():
         predicates = _predicates(expectation.made.that) if expectation.made else ()
         if any(predicate.name == "available" and not predicate.needs().facts for predicate in predicates):
@@ -86,7 +90,11 @@ def check_waiting(
     aborts: Sequence[Abort],
     context: Context,
 ) -> None:
-    """Reject conditions that wait for a predicate which is only evaluated after the run."""
+    """Reject conditions that wait for a predicate which is only evaluated after the run.
+
+    ``drafts`` are the parsed steps, and ``expected`` the parsed expectations. A predicate that is evaluated
+    after the run has ``afterwards`` set.
+    """
     for loc, expression in _awaited_conditions(drafts, expected, aborts):
         if name := next(
             (predicate.name for predicate in _predicates(expression) if predicate.afterwards), None

@@ -166,8 +166,8 @@ class ReadFields(RequestFields):
     """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``.
 
     Each write is read at up to 8 nodes, round-robin. Nodes that are stopped or have no quorum need not
-    respond, but a stale response still counts. Readers on another host than the writer get its latest key
-    once a second, so they can miss staleness of less than 2 s.
+    respond, but a stale response still counts. A reader on a different host from the writer learns the
+    writer's latest key only once a second, so it can miss data that is stale for less than 2 s.
     """
 
     at: SetField | None = None
@@ -186,13 +186,13 @@ class LookupFields(ReadFields):
     With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys. ``value: $key=$number`` is
     then the text that a transaction must contain.
 
-    Blocks are followed during the run, skipping empty slots, and read again at the end. Only that final chain
-    counts: a write that a reorg dropped is lost, and one that it moved is not a duplicate. Leave pruning
-    nodes out of ``at``.
+    Blocks are followed during the run, skipping empty slots, and read again at the end. Only the chain at the
+    end counts: a write that a reorg dropped is lost, and a write that a reorg moved to another block is not a
+    duplicate. Leave nodes that prune old blocks out of ``at``.
 
     A key is missing after status 404 or 410, a failed ``ok``, a JSON-RPC result of ``null`` or ``false``, an
-    error such as "key not found", or the error that the node returned for a key that was never written. Any
-    other failure says nothing about the key.
+    error such as "key not found", or the error that the node returned for a key that was never written. After
+    any other failure, it is unknown whether the key is present.
     """
 
     within: DurationField = Duration(30)
@@ -258,10 +258,11 @@ class WorkloadFields(Values):
 
     Latency counts from the scheduled time, which avoids coordinated omission.
 
-    Sending starts once all nodes respond. This warm-up waits up to 30 s for each client's first response and
-    10 s for an acknowledgement, and its latencies are not part of the baseline. The self-test of ``find``
-    then gets ``find.within``, and that of ``read`` 10 s; both keep trying during the run. A lookup that has
-    passed is trusted, even if all data is gone later.
+    Sending starts once all nodes respond. A warm-up then waits up to 30 s for each client's first response
+    and 10 s for an acknowledgement; its latencies are not part of the baseline. Next, a self-test checks that
+    ``find`` and ``read`` can read a write back. Seatrial waits up to ``find.within`` for the test of
+    ``find``, and 10 s for that of ``read``; both tests keep trying during the run. A request that has passed
+    its self-test stays trusted, even if all data is gone later.
     """
 
     short: ClassVar[str | None] = "send"

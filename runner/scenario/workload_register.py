@@ -84,6 +84,7 @@ def _read_register_request(
 
 
 def _variables(request: RequestTemplate) -> set[str]:
+    """Return the names of the ``$`` variables that a request uses."""
     return set(_VARIABLE.findall(f"{request_text(request)} {request.program}".replace("$$", "")))
 
 

@@ -155,7 +155,10 @@ class _Builder:
         self.out.problems.append(Problem(mark.file, mark.line, mark.column, message))
 
     def take(self, event: yaml.Event) -> None:
-        """Add one YAML parser event to the document."""
+        """Add one YAML parser event to the document.
+
+        A container that was used as a key is invalid, so the value that follows it is dropped.
+        """
         if isinstance(event, yaml.ScalarEvent):
             self._on_scalar(event)
         elif isinstance(event, yaml.MappingStartEvent):
@@ -200,6 +203,7 @@ class _Builder:
         return position
 
     def _awaits_key(self) -> bool:
+        """Return whether the innermost open container is a mapping whose next item is a key."""
         top = self.stack[-1] if self.stack else None
         return top is not None and isinstance(top.into, dict) and top.key is None
 
@@ -267,7 +271,11 @@ class _Builder:
         return loc
 
     def _store(self, value: Any, loc: Loc | None, position: Position) -> None:
-        """Store a value in the open container, or as the document's root, unless it is discarded."""
+        """Store a value in the open container, or as the document's root, unless it is discarded.
+
+        ``out`` is the document being built, and a frame's ``into`` is its list or mapping. ``loc`` is None
+        for a discarded value.
+        """
         if loc is None:
             return
         self.out.values[loc] = position
@@ -279,6 +287,7 @@ class _Builder:
             self.stack[-1].into[self.stack[-1].key or ""] = value
 
     def _finish_entry(self, frame: _Frame) -> None:
+        """Reset a container's state after a value, so that it is ready for its next entry."""
         frame.key, frame.dropped = None, False
 
     def _resolve_scalar(self, text: str, position: Position) -> Any:
