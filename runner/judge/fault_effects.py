@@ -135,7 +135,10 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
         for node in (
             target for target in occurrence.targets if interval.units is None or target in interval.units
         ):
-            if limits.get(node, {}).keys() != {"memory"}:
+            resources = limits.get(node, {}).keys()
+            if "memory" not in resources or (
+                len(resources) > 1 and _owns_other_limit(index, occurrence, node)
+            ):
                 return ""
             samples = (event["nodes"].get(node) for event in index.usages)
             for sample in (usage for usage in samples if usage and interval.start <= usage["at"] <= end):
@@ -148,6 +151,18 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
             ):
                 return ""  # an OOM kill can precede the first sample
     return f"no target reached the memory limit; peak usage was {format_bytes(peak)}"
+
+
+def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:
+    """Check that a node's CPU or disk limit comes from this fault, and not only from an overlapping one."""
+    return occurrence.drawn_fields != {"memory"} or not any(
+        other.name != occurrence.name
+        and "starved" in other.claims
+        and node in other.targets
+        and other.start < (occurrence.end or inf)
+        and occurrence.start < (other.end or inf)
+        for other in index.occurrences.values()
+    )
 
 
 _CHECKS: Mapping[str, tuple[EffectCheck, str]] = {

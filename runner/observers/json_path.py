@@ -80,7 +80,7 @@ def _follow_dotted(value: Any, parts: Sequence[str]) -> Any:
         return value
     if isinstance(value, list):
         part = parts[0]
-        is_valid_index = part.lstrip("-").isdigit() and -len(value) <= int(part) < len(value)
+        is_valid_index = part.removeprefix("-").isdecimal() and -len(value) <= int(part) < len(value)
         return _follow_dotted(value[int(part)], parts[1:]) if is_valid_index else None
     if not isinstance(value, Mapping):
         return None

@@ -153,7 +153,8 @@ class CondaProgram:
         (cache_directory() / name).symlink_to(folder / self.program)
 
     def _folder(self, name: str) -> Path:
-        return cache_directory() / f"{name}-{self.packages[0].partition('=')[2]}"
+        # The suffix avoids NAME-VERSION, which scenarios/known-bugs/install.sh uses for a single program.
+        return cache_directory() / f"{name}-{self.packages[0].partition('=')[2]}-conda"
 
 
 PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {

@@ -44,7 +44,7 @@ def check_files(
     ]
     sizes = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
-        file_problems, file_warnings, size = _check_gate(file)
+        file_problems, file_warnings, size = _check_gate(file, network)
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         sizes.update({str(file): size} if size else {})
@@ -63,13 +63,13 @@ def check_files(
     return exit_codes.BAD_INPUT if problems else exit_codes.HELD
 
 
-def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
+def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequence[str], str]:
     """Return a gate file's problems (including its scenarios'), warnings and size description."""
     from runner.campaigns.gate.baselines import check_configured_baseline
     from runner.campaigns.gate.gate_file import read_gate
     from runner.reports.formatting import count
 
-    loaded = read_gate(file)
+    loaded = read_gate(file, network=network)
     inputs.print_notes(loaded.notes)
     if loaded.gate is None:
         return list(loaded.problems), (), ""
@@ -78,7 +78,16 @@ def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
         *(p.message for p in loaded.missing),
         *check_configured_baseline(loaded.gate),
     ]
-    return [], warnings, f"{len(loaded.gate.series)} scenarios, {count(loaded.gate.trials(), 'trial')}"
+    plan_problems = [
+        problem
+        for scenario in loaded.scenarios.values()
+        for problem in inputs.plan_problems(Path(scenario.file), scenario)[0]
+    ]
+    return (
+        plan_problems,
+        warnings,
+        f"{len(loaded.gate.series)} scenarios, {count(loaded.gate.trials(), 'trial')}",
+    )
 
 
 def _describe_size(scenario: Scenario) -> str:

@@ -34,6 +34,8 @@ class Occurrence:
     end: float | None
     intervals: tuple[Interval, ...]
     permanent: bool = False
+    drawn_fields: frozenset[str] = frozenset()
+    """The fault's fields that have a value per target, such as the resources that ``starve`` limits."""
 
     @property
     def stays(self) -> bool:
@@ -68,6 +70,7 @@ def occurrence_of(event: StepEvent) -> Occurrence:
             for span_start, span_end, units in spans
         ),
         bool(event.get("permanent", False)),
+        frozenset(event.get("draws") or ()),
     )
 
 

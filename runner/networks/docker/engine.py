@@ -106,7 +106,7 @@ class DockerEngine:
         return self.inspect(ids)
 
     def inspect(self, ids: Sequence[str]) -> list[Container]:
-        """Inspect these containers, skipping any that no longer exist. Raises NetworkError."""
+        """Inspect containers by full ID or name, skipping any that no longer exist. Raises NetworkError."""
         try:
             return (
                 [
@@ -120,7 +120,9 @@ class DockerEngine:
             if "no such" not in str(error).lower():
                 raise
             existing_ids = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
-            return self.inspect([container_id for container_id in ids if container_id in existing_ids])
+            if not all(len(reference) == 64 for reference in ids):  # some are names
+                existing_ids |= self.ids().keys()
+            return self.inspect([reference for reference in ids if reference in existing_ids])
 
     def endpoint(self) -> str:
         """Return the endpoint, such as ``unix:///run/docker.sock``. Raises NetworkError."""

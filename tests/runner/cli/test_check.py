@@ -70,3 +70,17 @@ def test_control_characters_in_error_messages_are_escaped(call, folder):
     done = call("check", "bad.yaml")
     assert "\x1b" not in done.stderr
     assert len(done.stderr.splitlines()) == 1
+
+
+def test_check_plans_the_scenarios_of_a_gate_on_the_given_network(call, folder):
+    (folder / "three.yaml").write_text(
+        GOOD.replace("partition: halves", "kill: {pick: 3}") + "limits: {hit: 100%, lose_quorum: true}\n"
+    )
+    (folder / "gate.yaml").write_text("seatrial: 1\ngate: g\nscenarios: [{file: three.yaml, times: 1}]\n")
+    assert call("check", "gate.yaml").exit_code == 0
+    (folder / "small.yaml").write_text("driver: local\nnodes: {count: 2, use: devnet}\n")
+    done = call("check", "gate.yaml", "--network", "small.yaml", "--json")
+    assert (done.exit_code, [p["file"] for p in json.loads(done.stdout)["problems"]]) == (
+        2,
+        [str(folder / "three.yaml")],
+    )

@@ -2,8 +2,8 @@
 
 import pytest
 
-from runner.judge.fault_effects import EFFECT, TIMING
-from runner.judge.judge import judge
+from runner.judge.fault_effects import EFFECT, TIMING, missing_effect
+from runner.judge.judge import index_of, judge
 from tests.builders.journals import Journal, World, names, scenario
 from tests.runner.judge.claims.test_blocked_ports import closed, probed
 from tests.runner.judge.claims.test_limits_dns_resets import MIB, OK, SILENT, memory, starved, unresolved
@@ -30,6 +30,17 @@ def failed_dns():
 def limited_memory(used=10 * MIB, **sample):
     during, after = memory(used, memory_limit=64 * MIB, **sample), memory(used, memory_limit=None)
     return starved((17.0, during), (20.5, after), memory=64 * MIB)
+
+
+def test_another_steps_cpu_limit_does_not_verify_a_memory_limit_that_was_never_reached():
+    journal = starved((17.0, memory(10 * MIB, memory_limit=64 * MIB)), memory=64 * MIB, cpu=0.2)
+    journal.step("slow", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
+    own_limits = {"bad": {"memory": {"n1": 64 * MIB}}, "slow": {"cpu": {"n1": 0.2}}}
+    header, *events = journal.events()
+    events = [{**e, "draws": own_limits[e["step"]]} if e["event"] == "step" else e for e in events]
+    index = index_of([{**header, "records_effects": True}, *events])[0]
+    results = {name: missing_effect(index, step, step.intervals) for name, step in index.occurrences.items()}
+    assert (results["bad"][0].what, results["slow"]) == (EFFECT, None)
 
 
 def split():
