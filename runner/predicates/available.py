@@ -31,6 +31,8 @@ CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
 _UNCONFIRMED = "but an unconfirmed membership change may have taken that quorum away"
 _CONFIRM = "change the membership while its target can reach a quorum"
+_SLOWED = "which a link, clock or resource fault on every possible quorum may explain"
+_SPARE_QUORUM = "leave a quorum without that fault, or raise 'within'"
 MORE_CPU = "use a host with more free CPU"
 """The remedy for an outage that CPU pressure can explain."""
 _TOO_SHORT = "lengthen the fault, or shorten 'within'"
@@ -45,7 +47,10 @@ class Available(Predicate, name="available", short="within"):
     and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as
     serving.
 
-    The result is unknown if a host stall or CPU pressure can explain the outage, if no requests are sent to
+    With a register workload, only writes count as service.
+
+    The result is unknown if an outage occurs while link, clock or resource faults impair every quorum. It is
+    also unknown if a host stall or CPU pressure can explain the outage, if no requests are sent to
     the quorum, if ``fact`` is not observed there, or if it rises only at nodes that are catching up.
     """
 
@@ -68,8 +73,18 @@ class Available(Predicate, name="available", short="within"):
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence of each workload and of the fact, unless there is no healthy quorum."""
         period = view.memory.quorum_at(view.now.t)
-        if not period.healthy:
-            return Evidence(nodes={})
+        if period.healthy:
+            return self._examine_quorum(period, view)
+        if period.slowed:
+            # Such a quorum promises nothing, but its outage must not pass as availability.
+            assumed = period._replace(healthy=period.slowed, connected=period.slowed)
+            if any(result.counterexample for result in self._examine_quorum(assumed, view)):
+                text = f"{names(period.slowed)} had an outage of more than {self.within}, {_SLOWED}"
+                return _gap(text, _SPARE_QUORUM)
+        return Evidence(nodes={})
+
+    def _examine_quorum(self, period: QuorumPeriod, view: View) -> list[Evidence]:
+        """Collect the evidence of each workload and of the fact, during a period with a quorum."""
         # Count the period only from the start of the window or of its fault, whichever is earlier.
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         results = [self._served(load, period, view) for load in view.memory.loads.values()]
@@ -82,7 +97,7 @@ class Available(Predicate, name="available", short="within"):
                 else result
                 for result in results
             ]
-        return results or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
+        return results or [_gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")]
 
     def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
         """Check that the workload had an acknowledgement in the last ``within`` of the quorum period."""
@@ -113,15 +128,20 @@ class Available(Predicate, name="available", short="within"):
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
         if self._ends_undecided(period, now - served_at - load.every, view):
             return self._waiting(f"{load.name}: nothing was acknowledged", served_at, view)
-        caveats = (f"{load.name}: a read counts as service",) if load.register else ()
-        return self._met(f"{load.name} was served", caveats, view)
+        if load.register:
+            # Reads alone are no service. A few failed writes show that writes were attempted.
+            written_at, failures = load.register.write_outage(period.connected, start, now)
+            if now - written_at > within_s and failures >= MIN_FAILURES:
+                return self._outage(load, period, (written_at, now), view)
+        return self._met(f"{load.name} was served", (), view)
 
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
     ) -> Evidence:
         """Blame an outage on the network, unless the load generator or its host can explain it."""
         requests = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
-        text = f"{_describe(period, view)}, but {load.name} had no acknowledgement from {view.at(span[0])} on"
+        missing = "acknowledged write" if load.register else "acknowledgement"
+        text = f"{_describe(period, view)}, but {load.name} had no {missing} from {view.at(span[0])} on"
         if not load.acknowledged:
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
         # Too few requests were actually sent to prove an outage.

@@ -18,3 +18,5 @@ class QuorumPeriod(NamedTuple):
     """False if ``healthy`` holds a quorum only for some outcomes of an unconfirmed membership change."""
     since: float = -inf
     """When the previous period ended. ``start`` is later by the time that the change took."""
+    slowed: tuple[str, ...] = ()
+    """If no nodes are ``healthy``: those that would be without link, clock and resource faults."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_right, insort
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
@@ -51,6 +52,8 @@ class RegisterHistory:
     _batches: list[_Batch] = field(default_factory=list)
     _recorded: dict[int, set[int]] = field(default_factory=dict)
     _keys: dict[int, str] = field(default_factory=dict)
+    _write_ends: dict[tuple[str, bool], list[float]] = field(default_factory=dict)
+    """(Node, whether the writes succeeded) → their sorted end times, on the run clock."""
 
     def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
         """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid.
@@ -72,9 +75,25 @@ class RegisterHistory:
                 self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
             times = start_us / 1e6, end_us / 1e6
             operations.append(Operation(*times, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node))
+            if kind != READ and outcome != CONFLICT:  # a rejected compare-and-set is neither
+                ends = self._write_ends.setdefault((node, outcome == OK), [])
+                insort(ends, times[1] + float(clock["offset_s"]))
         self._batches.append(
             _Batch(clock["host"], float(clock["offset_s"]), float(clock["error_s"]), operations)
         )
+
+    def write_outage(self, nodes: Collection[str], start: float, end: float) -> tuple[float, int]:
+        """Return the last time in a range at which a node served a write, and the failed writes since then.
+
+        The time is ``start`` if no write was served.
+        """
+        served_at = start
+        for node in nodes:
+            ends = self._write_ends.get((node, True), [])
+            if count := bisect_right(ends, end):
+                served_at = max(served_at, ends[count - 1])
+        failed = [self._write_ends.get((node, False), []) for node in nodes]
+        return served_at, sum(bisect_right(ends, end) - bisect_right(ends, served_at) for ends in failed)
 
     def recorded(self, stream: int) -> int:
         """Count the recorded operations of a stream."""

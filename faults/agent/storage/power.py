@@ -14,6 +14,7 @@ import struct
 import time
 from typing import Any
 
+from faults.agent.conditions.limits.disk_full import BALLAST, undo_ballast
 from faults.agent.conditions.limits.volumes import CANARY_TEXT, SYNCED_CANARY, Volume
 from faults.agent.kernel.syscalls import unmount
 
@@ -44,11 +45,12 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
     _unmount(volume.folder)  # uncovers the root; fails harmlessly if the data is still in use
-    with open(unsynced, "wb", buffering=0) as canary:
-        canary.write(CANARY_TEXT)
-        # The ioctl stops whichever file system the descriptor is on.
-        require_own_device(os.fstat(canary.fileno()), volume.device)
-        fcntl.ioctl(canary.fileno(), _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
+    try:
+        has_canary = _write_canary(unsynced)
+        _shut_down(volume)
+    except OSError:
+        volume.mount_data()  # otherwise the node would restart in the volume's root, without its data
+        raise
     _unmount(volume.folder)
     volume.mount_root()
     synced_survived, unsynced_survived = (
@@ -56,9 +58,45 @@ def cut_power(volume: Volume) -> dict[str, Any]:
         _survived(unsynced),
     )
     volume.mount_data()
+    _remove_ballast(volume.folder)
+    if not has_canary:
+        return {"verified": None, "why": "the disk was too full for the unsynced canary"}
     fate = {True: "survived", False: "was lost"}
     summary = f"the synced canary {fate[synced_survived]} and the unsynced canary {fate[unsynced_survived]}"
     return {"verified": synced_survived and not unsynced_survived, "why": summary}
+
+
+def _write_canary(path: str) -> bool:
+    """Write an unsynced file, and return whether the disk had room for it. Raises OSError."""
+    try:
+        with open(path, "wb", buffering=0) as canary:
+            canary.write(CANARY_TEXT)
+    except OSError as problem:
+        if problem.errno != errno.ENOSPC:
+            raise
+        return False
+    return True
+
+
+def _shut_down(volume: Volume) -> None:
+    """Stop the volume's file system without flushing its journal. Raises OSError."""
+    root = os.open(volume.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        # The ioctl stops whichever file system the descriptor is on.
+        require_own_device(os.fstat(root), volume.device)
+        fcntl.ioctl(root, _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
+    finally:
+        os.close(root)
+
+
+def _remove_ballast(folder: str) -> None:
+    """Delete the files that filled the disk, whose unsynced deletion the power loss may have undone.
+
+    A disk-full fault that is still active fills the disk again.
+    """
+    for name in os.listdir(folder):
+        if name.startswith(BALLAST):
+            undo_ballast({"path": os.path.join(folder, name)})
 
 
 def require_own_device(file: os.stat_result, device: int | None) -> None:

@@ -93,7 +93,7 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
     """Time the recoveries and elections in a journal. ``rounds`` has the faults of each of its schedules."""
     recovery_expectations = [e for e in scenario.expect if e.phase == "after"]
     judge, timings = LiveJudge(replace(scenario, expect=())), Timings([], [])
-    spans = [span for faults in rounds if (span := _span(faults))]
+    spans = [span for faults in rounds if (span := fault_span(faults))]
     elections = _Elections([fault for faults in rounds for fault in faults])
     waiting: dict[float, list[LiveRecovery]] = {}
     for event in events:
@@ -130,7 +130,7 @@ class _Elections:
     """Times the elections that one fault on the leader causes. Times are timeline seconds."""
 
     def __init__(self, faults: Sequence[FaultVerdict]) -> None:
-        self._faults = [(span, fault.targets) for fault in faults if (span := _span([fault]))]
+        self._faults = [(span, fault.targets) for fault in faults if (span := fault_span([fault]))]
         self._leader = ""
 
     def feed(self, t: float, leaders: set[str]) -> list[float]:
@@ -151,7 +151,7 @@ class _Elections:
         return [t - start] if is_caused_by_fault else []
 
 
-def _span(faults: Sequence[FaultVerdict]) -> Span | None:
+def fault_span(faults: Sequence[FaultVerdict]) -> Span | None:
     """Return the first start and the last end of some faults, or None if one is unknown."""
     times = [
         t for fault in faults for interval in fault.intervals for t in (interval.started_s, interval.ended_s)

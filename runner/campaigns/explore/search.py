@@ -20,6 +20,7 @@ from runner.campaigns.explore.hazards import (
     power_loss_defaults,
     twin_hazards,
 )
+from runner.campaigns.explore.laggards import first_laggard
 from runner.campaigns.explore.pace import Pace, measure
 from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.schedule_queue import (
@@ -40,6 +41,7 @@ from runner.plan.model import Plan
 from runner.predicates.available import MORE_CPU
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
+from runner.records.verdict import FaultVerdict
 
 __all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search", "SearchError"]
 
@@ -71,6 +73,8 @@ class Search(TrialRunner):
     """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
     _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
     """Timeline tried while shrinking the current failure → its failing part, or None if it did not fail."""
+    _reruns: list[Schedule] = field(default_factory=list)
+    """The beginnings of trials, up to a schedule after which a node lagged."""
 
     def run(self, *, most: int | None, within_s: float | None, rehearsals: int = 0) -> Counterexample | None:
         """Return a schedule that breaks the network, or None. Raises Interrupted and SearchError.
@@ -140,8 +144,10 @@ class Search(TrialRunner):
         unfinished: list[Schedule] = []
 
         def schedules() -> Iterator[Schedule]:
+            yield from self._take_reruns()
             for schedule in queue.trials(self.per_network, self.parallel):
                 unfinished.append(schedule)
+                yield from self._take_reruns()
                 yield schedule
 
         with closing(self._run_schedules(chain(simulated_failures, schedules()))) as trials:
@@ -153,6 +159,7 @@ class Search(TrialRunner):
                 self.coverage.add(rounds_reached, trial.faults)
                 self._skip_useless_faults(trial, queue)
                 self._measure_pace(trial)
+                self._rerun_if_a_node_lagged(trial)
                 if trial.unexplained_outage:
                     self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
                     self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
@@ -202,19 +209,41 @@ class Search(TrialRunner):
         is_final = self.pace.is_final(has_leader=self.space.election_s is not None)
         if is_final or trial.failed or not (self.space.defaults and trial.faults and trial.result.run):
             return
-        names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
-        faults_by_round = [
-            [fault for fault in trial.faults if fault.name.partition(".")[0] in names]
-            for names in names_by_round
-        ]
         previous_scale = self.pace.scale()
         with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
             journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
-            self.pace.add(measure(self.scenario, journal, faults_by_round))
+            self.pace.add(measure(self.scenario, journal, self._faults_by_round(trial)))
         if self.pace.scale() != previous_scale:
             self.note(
                 f"multiplying durations by {self.pace.scale()} to suit the network's recoveries and elections"
             )
+
+    def _faults_by_round(self, trial: Trial) -> list[list[FaultVerdict]]:
+        """Return the faults of each schedule that a trial ran."""
+        names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
+        return [
+            [fault for fault in trial.faults if fault.name.partition(".")[0] in names]
+            for names in names_by_round
+        ]
+
+    def _rerun_if_a_node_lagged(self, trial: Trial) -> None:
+        """Queue a trial that ends, and so reads the writes back, where this one left a node behind."""
+        reads_back = any(workload.find for workload in self.scenario.workload)
+        if trial.failed or not (reads_back and trial.faults and trial.result.run):
+            return
+        with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
+            journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
+            if laggard := first_laggard(self.scenario, journal, self._faults_by_round(trial)):
+                index, node = laggard
+                self.note(
+                    f"{node} had not caught up after schedule {index + 1}; rerunning up to that schedule"
+                )
+                self._reruns.append(in_rounds(rounds_of(trial.ran)[: index + 1]))
+
+    def _take_reruns(self) -> Iterator[Schedule]:
+        """Yield and remove the queued reruns."""
+        while self._reruns:
+            yield self._reruns.pop(0)
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from math import inf, nextafter
 from typing import Any
 
@@ -19,6 +20,7 @@ State = Mapping[str, Any]
 _HARMLESS = ("power_loss", "backup")
 """The disk operations that leave all synced data intact."""
 _CUTS = ("cuts", "port_cuts")
+_SLOWDOWNS = ("links", "clocks", "limits")
 
 
 class HealthyQuorums:
@@ -59,7 +61,12 @@ class HealthyQuorums:
         index = self._line.index(t)
         key = index, len(self._line.changes), membership.since(t), len(membership.times), busy_nodes
         if key not in self._periods:
-            self._periods[key] = self._period(self._line.changes[: index + 1], membership.at(t), busy_nodes)
+            changes, possible = self._line.changes[: index + 1], membership.at(t)
+            period = self._period(changes, possible, busy_nodes)
+            if changes and not period.healthy:
+                unslowed = [*changes[:-1], self._without_slowdowns(changes)]
+                period = period._replace(slowed=self._period(unslowed, possible, busy_nodes).healthy)
+            self._periods[key] = period
         period = self._periods[key]
         since = max(start, self._line.changes[index].at) if index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
@@ -128,6 +135,11 @@ class HealthyQuorums:
                     serving = tuple(member for member in connected if member not in gone)
                     return QuorumPeriod(last.done, healthy, serving, is_certain)
         return QuorumPeriod(last.done)
+
+    def _without_slowdowns(self, changes: Sequence[AppliedState]) -> AppliedState:
+        """Return the last change without the faults under which nodes still run and reach each other."""
+        state = {kind: value for kind, value in changes[-1].state.items() if kind not in _SLOWDOWNS}
+        return replace(changes[-1], state={**state, "links": self._baseline(changes).get("links")})
 
     def _baseline(self, changes: Sequence[AppliedState]) -> State:
         """Return the state before the timeline, which has the network's own ``links``."""

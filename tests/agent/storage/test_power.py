@@ -17,7 +17,7 @@ OFF = {"status": {"a": {"is": "down", "disk": [{"do": "power_loss"}]}}}
 WRITER = """
 import os, sys, time
 os.chdir(sys.argv[1])
-found = {name: open(name).read() for name in sorted(os.listdir())}
+found = {name: open(name).read(99) for name in sorted(os.listdir())}
 wal = os.open("wal", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 os.write(wal, b"S")
 os.fsync(wal)
@@ -25,6 +25,14 @@ os.write(wal, b"u")
 with open("unsynced", "w") as file:
     file.write("u")
 print(found, flush=True)
+time.sleep(1000)
+"""
+SYNC_WHEN_FULL = """
+while os.statvfs(".").f_bavail:
+    time.sleep(0.02)
+time.sleep(0.3)
+os.fsync(os.open(".", os.O_RDONLY))
+print("synced", flush=True)
 time.sleep(1000)
 """
 
@@ -61,6 +69,28 @@ def test_a_killed_node_keeps_its_page_cache_until_it_loses_power(agent, tmp_path
     agent.change(3, OFF)
     agent.change(4)
     assert "'wal': 'SuS'" in line(log, 3)
+
+
+def test_a_power_loss_does_not_undo_the_end_of_a_full_disk(agent, tmp_path):
+    log = start(agent, tmp_path, WRITER.replace("time.sleep(1000)", SYNC_WHEN_FULL))
+    agent.change(1, {"limits": {"a": {"disk_full": True}}})
+    assert line(log, 2) == "synced"
+    agent.change(2)
+    agent.change(3, OFF)
+    agent.change(4)
+    assert agent.event("storage")["what"] == "power_loss"
+    assert "ballast" not in line(log, 3)
+
+
+def test_a_node_keeps_its_data_after_a_power_loss_on_a_full_disk(agent, tmp_path):
+    log = start(agent, tmp_path, WRITER.replace("time.sleep(1000)", SYNC_WHEN_FULL))
+    full = {"limits": {"a": {"disk_full": True}}}
+    agent.change(1, full)
+    assert line(log, 2) == "synced"
+    agent.change(2, {**full, **OFF})
+    assert agent.event("storage")["verified"] is not False
+    agent.change(3)
+    assert "'key': 'k'" in line(log, 3)
 
 
 @pytest.mark.parametrize(("opens", "verified"), [("0", None), ("open(sys.argv[1] + '.db', 'w')", False)])

@@ -10,6 +10,7 @@ from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.scenario import load
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
+from tests.runner.predicates.test_linearizable import editing, recorded
 from tests.runner.scenario import scenario_texts
 
 N = names(5)
@@ -113,6 +114,19 @@ def test_outage_without_a_quorum_does_not_violate_available():
     journal = served(lambda node, t: 15 < t < 40, split([N[:3], N[3:]]))
     assert result(journal).verdict == "held"
     assert result(journal, phase="during", of="split").verdict == "unknown"
+
+
+@pytest.mark.parametrize(("outage_ends", "verdict"), [(40, "unknown"), (20, "held")])
+def test_an_outage_while_all_links_are_slow_prevents_held(outage_ends, verdict):
+    journal = Journal(World(list(N)), until=50.0).step("slow", "link", 15, 40, targets=N, claims=("shaped",))
+    journal.model(15, slow(2)).model(40, {})
+    assert result(served(lambda node, t: 15 < t < outage_ends, journal)).verdict == verdict
+
+
+@pytest.mark.parametrize(("outage_ends", "verdict"), [(38, "violated"), (30, "held")])
+def test_reads_alone_do_not_make_a_register_available(outage_ends, verdict):
+    fails = editing(lambda node, t, kind: kind != "read" and 26 < t < outage_ends, outcome="unknown")
+    assert result(recorded(fails), "8s").verdict == verdict
 
 
 def test_available_is_unknown_during_a_fault_shorter_than_its_time_limit():

@@ -1,0 +1,58 @@
+"""Finds a node that was still behind when a trial's next schedule began. Pure.
+
+Writes are read back only at the end of a trial. A later schedule, for example a restart, can repair a node
+that would otherwise never have received them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from itertools import pairwise
+
+from runner.campaigns.explore.pace import fault_span
+from runner.judge.live import LiveJudge
+from runner.judge.state.occurrences import Event
+from runner.predicates.snapshot import Snapshot
+from runner.records.verdict import FaultVerdict
+from runner.scenario.model import Scenario
+
+
+def first_laggard(
+    scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]
+) -> tuple[int, str] | None:
+    """Return the index of the first round after which a node did not catch up, and that node.
+
+    A node has caught up if, when the next round begins, it has the height that the network had when this
+    round's faults ended. ``rounds`` has the faults of each schedule.
+    """
+    recoveries = [
+        (index, earlier[1], later[0])
+        for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
+        if earlier and later
+    ]
+    judge = LiveJudge(replace(scenario, expect=()))
+    heights: dict[str, float] = {}
+    height_at_heal = 0.0
+    for event in events:
+        judge.feed(event)
+        origin, snapshot = judge.history.zero, judge.history.snapshot
+        if event["event"] != "sample" or origin is None or snapshot is None:
+            continue
+        if not recoveries:
+            break
+        index, healed_s, next_round_s = recoveries[0]
+        if snapshot.t - origin >= next_round_s:
+            if behind := [node for node, height in heights.items() if height < height_at_heal]:
+                return index, behind[0]
+            recoveries.pop(0)
+        heights = _heights(snapshot)
+        if snapshot.t - origin <= healed_s:
+            height_at_heal = max(heights.values(), default=height_at_heal)
+    return None
+
+
+def _heights(snapshot: Snapshot) -> dict[str, float]:
+    """Return the height of each node that responds and reports one."""
+    facts = {name: node.facts.get("height") for name, node in snapshot.nodes.items() if node.answers}
+    return {name: height for name, height in facts.items() if isinstance(height, int | float)}
