@@ -95,7 +95,7 @@ class SearchSpace:
         crashes = [n for n in usable if kind_of(self.templates[n]) in CRASHES]
         sizes = range(1, self.most_steps + 1)
         # Every schedule costs one recovery, so long schedules test more in the same time.
-        (size,) = rng.choices(sizes, [n * n for n in sizes])
+        (size,) = rng.choices(sizes, [n**4 for n in sizes])
         steps: list[GeneratedStep] = []
         for tag in rng.sample(range(1, 10_000), 1 if first in outages or not usable else size):
             if not steps and first is not None:

@@ -17,7 +17,7 @@ MAX_FATAL_LINES = 20
 """The first frames of a stack trace often belong to the logging library."""
 MAX_WARNINGS = 3
 MAX_LINE_CHARS = 400
-_FATAL = re.compile(r"\b(?:panic|fatal|FATAL|FTL|CRIT|Caused by)\b")
+_FATAL = re.compile(r"\b(?:panic|fatal|FATAL|FTL|CRIT|Caused by)\b|\bC \|")
 _ERROR = re.compile(r'\b(?:ERROR|ERR|\w*Exception)\b|level"?[=:] ?"?error|^E\[|\bE \|')
 _WARNING = re.compile(r'\b(?:WARN|WARNING|WRN)\b|level"?[=:] ?"?warn|\bW \|')
 _UNPRINTABLE = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -26,7 +26,7 @@ _UNPRINTABLE = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 def error_lines(run: Path) -> dict[str, list[str]]:
     """Return each node's first fatal log lines or, without any, its last errors and any later warnings.
 
-    Nodes with fatal lines come first.
+    Nodes that crashed come first, then those with fatal lines.
     """
     nodes_with_fatal, nodes_with_errors, nodes_with_warnings = (dict[str, list[str]]() for _ in range(3))
     for node in _header(run)[0]:
@@ -42,10 +42,20 @@ def error_lines(run: Path) -> dict[str, list[str]]:
             elif _WARNING.search(line):
                 warnings.append(line)
         if fatal_lines or last_errors or warnings:
-            (nodes_with_fatal if fatal_lines else nodes_with_errors if last_errors else nodes_with_warnings)[
-                node
-            ] = fatal_lines or [*last_errors, *warnings]
-    return nodes_with_fatal | nodes_with_errors | nodes_with_warnings
+            group = (
+                nodes_with_fatal if fatal_lines else nodes_with_errors if last_errors else nodes_with_warnings
+            )
+            group[node] = fatal_lines or [*last_errors, *warnings]
+    by_severity = nodes_with_fatal | nodes_with_errors | nodes_with_warnings
+    return {node: by_severity[node] for node in _crashed(run) if node in by_severity} | by_severity
+
+
+def _crashed(run: Path) -> Iterator[str]:
+    """Yield the node of each unexpected exit in a run."""
+    with suppress(JournalError, OSError):
+        for event in Reader(run / "journal.jsonl"):
+            if event["event"] == "exited" and event.get("expected") is False:
+                yield event["node"]
 
 
 def _lines(log: Path) -> Iterator[str]:

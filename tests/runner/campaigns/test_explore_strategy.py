@@ -132,6 +132,18 @@ def test_shrinking_stops_at_the_maximum_number_of_trials(tmp_path, monkeypatch):
     assert one.trials == 2
 
 
+def test_the_errors_of_a_crashed_node_are_quoted_first(tmp_path):
+    events = [
+        {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": "n1"}, {"name": "n2"}]},
+        {"t": 1, "event": "exited", "node": "n2", "expected": False},
+    ]
+    (tmp_path / "journal.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
+    (tmp_path / "logs").mkdir()
+    for node in ("n1", "n2"):
+        (tmp_path / "logs" / f"{node}.log").write_text("[ERROR] failed\n")
+    assert list(error_lines(tmp_path)) == ["n2", "n1"]
+
+
 def test_the_upstream_report_quotes_log_errors_as_plain_text(tmp_path):
     events = [
         {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": name} for name in ("n1", "n2", "n3", "n4")]},
