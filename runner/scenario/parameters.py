@@ -69,7 +69,8 @@ class Substitution:
     command_names: set[str] = field(default_factory=set)
     spellings: dict[str, str] = field(default_factory=dict)
     """The numbers that were substituted as text and would print differently, such as ``1.10``."""
-    _expanded_bytes: int = 0
+    _expanded: int = 0
+    """Total bytes substituted so far."""
 
     def document(self, data: Any) -> Any:
         """Return a copy of the document with all parameters substituted."""
@@ -164,9 +165,9 @@ class Substitution:
 
     def _within_expansion_limit(self, name: str, loc: Loc) -> bool:
         """Count one parameter substitution toward the expansion limit; report the one that exceeds it."""
-        if self._expanded_bytes <= MAX_EXPANDED_BYTES:
-            self._expanded_bytes += len(str(self.values[name]))
-            if self._expanded_bytes <= MAX_EXPANDED_BYTES:
+        if self._expanded <= MAX_EXPANDED_BYTES:
+            self._expanded += len(str(self.values[name]))
+            if self._expanded <= MAX_EXPANDED_BYTES:
                 return True
             text = f"parameters expand beyond the limit of {MAX_EXPANDED_BYTES >> 20} MiB: shorten '{name}'"
             self.report.add(loc, text, settle=True)

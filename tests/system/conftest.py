@@ -160,22 +160,18 @@ class Footprint:
     def __init__(self, trial: Trial) -> None:
         pids = [trial.process.pid, *descendants(trial.process.pid)]
         self.processes = {p: s for p in pids if (s := started_at(p)) is not None}
-        self.latest = max(self.processes.values())
         host = {kind: os.readlink(f"/proc/self/ns/{kind}") for kind in ("net", "mnt", "pid")}
         found = {(k, namespace(p, k)) for p in self.processes for k in host}
         self.namespaces = {(k, name) for k, name in found if name not in (host[k], "")}
         self.host = host_state()
+        # Namespace numbers are reused, so a process that acquires one later belongs to another test.
+        self.holders = namespace_holders({name for _, name in self.namespaces})
 
     def left(self) -> list[str]:
         """Describe the resources that still exist."""
         out = [f"process {p}" for p, s in self.processes.items() if started_at(p) == s]
-        names = {name for _, name in self.namespaces}
-        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
-            born = started_at(pid)
-            if born is None or born > self.latest:
-                continue  # numbers of namespaces are used again
-            held = {namespace(pid, k) for k in ("net", "mnt", "pid")} | descriptors(pid)
-            out += [f"{name} held by {pid}" for name in held & names]
+        holders = namespace_holders({name for _, name in self.namespaces}) & self.holders
+        out += [f"{name} held by {pid}" for name, pid, _ in sorted(holders)]
         if host_state() != self.host:
             out.append("mounts, rules or links of the host changed")
         return out
@@ -187,6 +183,16 @@ class Footprint:
         while (left := self.left()) and time.monotonic() < deadline:
             time.sleep(0.1)
         assert left == []
+
+
+def namespace_holders(names: set[str]) -> set[tuple[str, int, int]]:
+    """Return (namespace, pid, start time) for each process that is in one of the namespaces or has it open."""
+    holders = set()
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+        if (start_time := started_at(pid)) is not None:
+            held = {namespace(pid, kind) for kind in ("net", "mnt", "pid")} | descriptors(pid)
+            holders |= {(name, pid, start_time) for name in held & names}
+    return holders
 
 
 def namespace(pid: int, kind: str) -> str:

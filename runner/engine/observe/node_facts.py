@@ -71,8 +71,9 @@ class QueryState:
     _logged: dict[str, float] = field(default_factory=dict)
     """When each fact was logged."""
     _body: str = ""
-    _missed_polls: int = 0
-    _parsed: tuple[str, int | None, Reading] | None = None
+    _awaited: int = 0
+    """Number of consecutive samples without a response."""
+    _read: tuple[str, int | None, Reading] | None = None
     """The last parsed response: its body, the requested height, and the resulting reading."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
@@ -88,7 +89,7 @@ class QueryState:
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
             return self._on_missed_poll()
-        self._missed_polls, self.heard = 0, True
+        self._awaited, self.heard = 0, True
         # A response that is older than the sample carries its own send time, which the journal must state.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
@@ -116,16 +117,16 @@ class QueryState:
     def failed(self) -> bool:
         """Whether there is no usable response, or only one with an error.
 
-        The error is that of the reading, the last item of ``_parsed``.
+        The error is that of the reading, the last item of ``_read``.
         """
-        return not self.answers or bool(self._parsed and self._parsed[2].error)
+        return not self.answers or bool(self._read and self._read[2].error)
 
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
         # For a query that is not by height, take all blocks of the parsed reading, and the tip.
-        if self.asked is None and self.responded and self._parsed is not None:
-            points = [*self._parsed[2].points.get(fact, ()), self.facts.get(fact)]
+        if self.asked is None and self.responded and self._read is not None:
+            points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
@@ -139,7 +140,7 @@ class QueryState:
 
         A query by height (``about`` is set) also forgets the block that it last returned.
         """
-        self._parsed = None
+        self._read = None
         if self.question.about is not None:
             self.facts = {}
 
@@ -149,7 +150,7 @@ class QueryState:
         ``before`` is the restart time. A regular query (not by height) then counts as unanswered again.
         """
         if self.sent < before:
-            self._parsed, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
+            self._read, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
             if self.answers and self.question.about is None:
                 self._set_status(None, NO_RESPONSE_YET)
 
@@ -161,8 +162,8 @@ class QueryState:
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         """Extract the facts and blocks from a response body, and set the query's status."""
-        # ``_parsed`` caches (body, requested height, reading) of the previous response.
-        key, old_points = self.question.key, self._parsed[2].points if self._parsed else None
+        # ``_read`` caches (body, requested height, reading) of the previous response.
+        key, old_points = self.question.key, self._read[2].points if self._read else None
         try:
             reading = self._reading()
         except InvalidResponse as error:
@@ -207,10 +208,10 @@ class QueryState:
         Otherwise a hung node's old facts would count until the query timed out. A query that already failed
         keeps its status. Queries by height never expire, because they are sent only on demand.
         """
-        self._missed_polls += 1
+        self._awaited += 1
         if self.question.about is not None or not (self.heard and self.answers):
             return False
-        if self._missed_polls >= self.patience:
+        if self._awaited >= self.patience:
             self._set_status(None, NO_RESPONSE_YET)
             return True
         was_dated, self.dated = self.dated, True
@@ -227,11 +228,11 @@ class QueryState:
 
     def _reading(self) -> Reading:
         """Parse the latest body, caching the result."""
-        if self._parsed is None or self._parsed[0] is not self._body or self._parsed[1] != self.asked:
-            previous_reading = self._parsed[2] if self._parsed else None
+        if self._read is None or self._read[0] is not self._body or self._read[1] != self.asked:
+            previous_reading = self._read[2] if self._read else None
             reading = self.question.observer.reading(self._body, self.asked, previous_reading)
-            self._parsed = self._body, self.asked, reading
-        return self._parsed[2]
+            self._read = self._body, self.asked, reading
+        return self._read[2]
 
     def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
         self.answers, self.why, self.facts = answers, why, facts or {}
