@@ -91,7 +91,8 @@ def entry(topic: Mapping[str, Any]) -> str:
     if topic.get("targets"):
         parts.append("Select nodes with the [target fields](scenarios.md#targets).")
     if topic.get("short"):
-        parts.append(f"Short form: `{topic['topic']}: VALUE` sets `{topic['short']}`.")
+        fields = " and ".join(f"`{field}`" for field in (topic["short"], *topic.get("short_also", ())))
+        parts.append(f"Short form: `{topic['topic']}: VALUE` sets {fields}.")
     if regions := topic.get("regions"):
         names = [region["name"] for region in regions[:-1]]
         rows = ([r["name"], r["place"], *(str(r["rtt_ms"].get(n, "")) for n in names)] for r in regions)

@@ -97,9 +97,10 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
     the end of the run, or until a later ``churn`` replaces it.
 
     Rates are spread over ``for``. Percentages are relative to the targets that are not waiting. The seed
-    determines nodes and times, preserving the quorum where possible. The short form ``churn: VALUE`` sets
-    ``join`` as well as ``leave``.
+    determines nodes and times, preserving the quorum where possible.
     """
+
+    short_also = ("join",)
 
     leave: RateField | None = None
     """Rate at which nodes leave. An amount without a time unit leaves at the start of the step."""
@@ -109,11 +110,6 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
     """
     wipe: bool = True
     """Whether a replacement node starts with an empty data folder."""
-
-    @model_validator(mode="before")
-    @classmethod
-    def _expand_short_form(cls, value: Any) -> Any:
-        return value if isinstance(value, dict) else {"leave": value, "join": value}
 
     @model_validator(mode="after")
     def _require_rate(self) -> Churn:

@@ -111,6 +111,8 @@ class Fault(Values):
     """Whether the fault runs outside the agents. It has no targets, and its executor reports its end."""
     verbatim_fields: ClassVar[tuple[str, ...]] = ()
     """The fields whose values stay text as written, even if YAML would read a number."""
+    short_also: ClassVar[tuple[str, ...]] = ()
+    """The fields besides ``short`` that the short form sets."""
 
     def __init_subclass__(
         cls,
@@ -137,10 +139,10 @@ class Fault(Values):
     @model_validator(mode="before")
     @classmethod
     def _expand_short_form(cls, value: Any) -> Any:
-        """Expand the short form, such as ``kill: v1``, to a mapping with the field that ``short`` names."""
+        """Expand the short form, such as ``kill: v1``, to a mapping with the fields that it sets."""
         if isinstance(value, dict) or cls.short is None:
             return value
-        return {cls.short: value}
+        return dict.fromkeys((cls.short, *cls.short_also), value)
 
     def of_step(self, name: str) -> Fault:
         """Return the fault to use in the step called ``name``. By default, it is unchanged."""

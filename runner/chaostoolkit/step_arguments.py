@@ -53,7 +53,7 @@ def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
     # ``cls.short`` is the field that the short form (``kill: n1``) sets. No fields means all nodes.
     if not fault and cls.short == "of":
         fault = "nodes"
-    elif cls.short is not None and list(fault) == [cls.short] and not isinstance(fault[cls.short], Mapping):
+    elif list(fault) == [cls.short] and not cls.short_also and not isinstance(fault[cls.short], Mapping):
         fault = fault[cls.short]
     return {**step, kind: fault, **{k: v for k, v in fields.items() if k == "name"}}
 

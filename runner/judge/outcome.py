@@ -226,10 +226,13 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     activities = sum(fault.kind == "activity" for fault in faults)
     proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
     heal_unchecked = [fault for fault in proved if fault.healed is None and fault.ended_by != "plan"]
-    if verified := len(proved) - len(heal_unchecked):
+    permanent = sum(fault.healed is None and fault.ended_by == "plan" for fault in proved)
+    if verified := len(proved) - len(heal_unchecked) - permanent:
         parts.append(
             f"{verified} faults verified and healed" if verified > 1 else "the fault verified and healed"
         )
+    if permanent:
+        parts.append(f"{permanent} permanent {'faults' if permanent > 1 else 'fault'} verified")
     if heal_unchecked:
         listing = ", ".join(f"'{fault.name}'" for fault in heal_unchecked[:3]) + (
             " and others" if len(heal_unchecked) > 3 else ""

@@ -201,6 +201,7 @@ def explain(topic: str) -> dict[str, Any]:
         entry = _describe_model(topic, "fault", kind, kind.short)
         return {
             **entry,
+            **({"short_also": list(kind.short_also)} if kind.short_also else {}),
             "momentary": kind.momentary,
             "example": FAULTS.get(topic, ""),
             **_plugin_source(fault_classes, topic),
@@ -320,7 +321,8 @@ def text(described: Mapping[str, Any]) -> str:
         lines += ["", f"Fields that select nodes: {keys} (see 'seatrial explain targets')"]
     if short := described.get("short"):
         topic = described["topic"]
-        lines += ["", f"Short form: '{topic}: VALUE' means '{topic}: {{{short}: VALUE}}'."]
+        long_form = ", ".join(f"{field}: VALUE" for field in (short, *described.get("short_also", ())))
+        lines += ["", f"Short form: '{topic}: VALUE' means '{topic}: {{{long_form}}}'."]
     if described.get("example"):
         lines += ["", "Example:", f"  - {described['example']}"]
     if described.get("regions"):

@@ -8,6 +8,7 @@ from runner.judge import fault_verification
 from runner.judge.claims.claim import claims
 from runner.judge.claims.result import ClaimResult
 from runner.judge.judge import judge
+from runner.judge.outcome import fault_summary
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, names, scenario
 
@@ -561,6 +562,12 @@ def test_clock_check_requested_before_the_heal_does_not_disprove_the_heal():
         journal.add("clock_check", 25.0, nodes={"n1": [late]}, asked=scheduled_at)
         found, _ = fault(journal, "ahead")
         assert found.healed is healed, (scheduled_at, found.reason)
+
+
+def test_permanent_fault_is_not_summarized_as_healed():
+    healed, _ = fault(healthy_journal().split(10, 20, SIDES))
+    permanent = replace(healed, healed=None, permanent=True)
+    assert fault_summary([healed, permanent]) == [*fault_summary([healed]), "1 permanent fault verified"]
 
 
 def test_fault_active_until_the_end_of_the_run_is_reported_as_heal_not_checked():
