@@ -16,7 +16,7 @@ LINK_PROBES_S = 1.0
 SYSCALL_S = 2.0
 """The time in which a node that has a quorum is expected to sync a few writes."""
 SAMPLE_S = 1.0
-"""The time to measure the clock or the resource limits of a running node."""
+"""The time to measure the clock, the resource limits or the state of a node's processes."""
 
 MayShareTarget = Callable[[str, str], bool]
 """Says whether two steps may hit the same node at run time, although they do not in the plan."""
@@ -32,7 +32,7 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
         if "shaped" in claims and not _can_measure_links(plan, occurrence, predicted):
             return occurrence.step
         needs_writes = bool(claims & {"fsync", "crash_point"})
-        if needs_writes or claims & {"clock", "starved"}:
+        if needs_writes or claims & {"clock", "starved", "paused"}:
             observable_s = sum(
                 _length_s(phase)
                 for phase in predicted

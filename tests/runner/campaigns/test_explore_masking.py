@@ -15,6 +15,7 @@ from tests.runner.campaigns.test_explore_strategy import space, store  # noqa: F
 SLOW_LINKS = "{at: 0s, for: 4s, link: {of: nodes, delay: 1s}, name: hidden}"
 CRASH_POINT = "{at: 0s, for: 3s, crash_point: n1, name: hidden}"
 SKEW = "{at: 1s, for: 2s, clock: {of: n1, offset: +2s}, name: hidden}"
+PAUSE = "{at: 0s, for: 2s, pause: n1, name: hidden}"
 
 
 def masked(*steps, may_share_target=lambda name, other: False):
@@ -33,8 +34,18 @@ def masked(*steps, may_share_target=lambda name, other: False):
         (CRASH_POINT, "{at: 1s, for: 9s, isolate: n1}", "{at: 1s, for: 9s, isolate: n2}"),
         (CRASH_POINT, "{at: 0s, for: 9s, kill: [n2, n3, n4]}", "{at: 0s, for: 9s, kill: [n2, n3]}"),
         (SKEW, "{at: 0s, for: 9s, kill: n1}", "{at: 0s, for: 9s, pause: n1}"),
+        (PAUSE, "{at: 0.3s, for: 9s, kill: n1}", "{at: 1s, for: 9s, kill: n1}"),
     ],
-    ids=["cut links", "short phases", "cut heal", "second link fault", "no peers", "no quorum", "no process"],
+    ids=[
+        "cut links",
+        "short phases",
+        "cut heal",
+        "second link fault",
+        "no peers",
+        "no quorum",
+        "no process",
+        "killed while paused",
+    ],
 )
 def test_a_fault_needs_time_in_which_its_effect_can_be_observed(step, hiding, harmless):
     assert masked(step, hiding) == "hidden"
