@@ -177,9 +177,13 @@ def test_partition_applied_to_one_node_cuts_only_that_node_from_other_sides():
     assert not model.is_cut("n2", "n3")
 
 
-def test_smaller_side_counts_as_harmed_and_side_names_include_bridge():
-    one = fault("partition", {"sides": {"small": "30%", "big": "rest"}})
-    chosen = one.choose(pool(10))
-    assert one.harmed(chosen) == chosen.sides["small"]
-    assert one.side_names() == {"small", "big", "bridge"}
+def test_only_the_smaller_side_counts_towards_the_hit_limit():
+    partition = fault("partition", {"sides": {"small": "30%", "big": "rest"}})
+    chosen = partition.choose(pool(10))
+    assert partition.harmed(chosen) == chosen.sides["small"]
+
+
+def test_bridge_is_accepted_as_a_side_name():
+    partition = fault("partition", {"sides": {"small": "30%", "big": "rest"}})
+    assert partition.side_names() == {"small", "big", "bridge"}
     assert fault("partition", "thirds").side_names() == {"a", "b", "c", "bridge"}

@@ -269,7 +269,7 @@ class TestMemory:
         assert bench.voted == []
         assert bench.core.blank
 
-    def test_wiped_node_does_not_vote_until_its_source_is_as_recent_as_its_peers(self):
+    def test_wiped_node_does_not_vote_from_an_older_checkpoint_than_its_peers_used(self):
         bench = Bench(memory=False)
         layer = other_layer(8)
         bench.tick(layer + 0.1)
