@@ -25,7 +25,7 @@ def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
 
 
 def subject(leaf: Is | Named) -> Cause:
-    """Return the cause that only names a condition and its fact or pattern."""
+    """Return a cause without details, which only names a condition (``leaf``) and its fact or pattern."""
     if isinstance(leaf, Is):
         return Cause(BOUND, leaf.bound.fact)
     fields = (getattr(leaf.predicate, name, "") for name in ("fact", "pattern"))
@@ -34,9 +34,13 @@ def subject(leaf: Is | Named) -> Cause:
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
-    """Return the causes of one member's failure, each labelled with its condition, fact and pattern."""
+    """Return the causes of one member's failure, each labelled with its condition, fact and pattern.
+
+    ``track`` holds the sample results of one condition in an expectation's list, and ``result`` its outcome.
+    """
     if (failure := _failure(track, result.failed_at)) is None:
         return []
+    # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
     subjects = [subject(leaf) for leaf in leaves(track.that)]
     return [
@@ -53,7 +57,10 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
 
 
 def _failure(track: Track, at: float | None) -> Finding | None:
-    """Return the failure at a time, or else the last one."""
+    """Return a condition's violation at the sample time ``at``, else its last one; None if it has none.
+
+    A cumulative condition covers the whole window, so only its last result counts.
+    """
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None
     failures = [sample for sample in track.marks if sample.answer is Answer.VIOLATED]

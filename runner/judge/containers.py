@@ -38,19 +38,22 @@ _EXCUSES = {
 def container_failures(
     events: Iterable[ContainerEvent | ContainerGapEvent], deploy: Deploy | None, zero: float | None
 ) -> tuple[ContainerFailure, ...]:
-    """Return one entry per failed or unfinished container, then the first gap. ``zero``: the steady state."""
-    attempts: dict[tuple[str, str], list[ContainerEvent]] = {}
+    """Return one entry per failed or unfinished container, then the first gap in watching them.
+
+    ``zero`` is the time of the steady state, or None if it was never reached.
+    """
+    events_by_container: dict[tuple[str, str], list[ContainerEvent]] = {}
     gaps: list[ContainerFailure] = []
     for event in events:
         if event["event"] == "container":
-            attempts.setdefault((event["instance"], event["name"]), []).append(event)
+            events_by_container.setdefault((event["instance"], event["name"]), []).append(event)
         elif event["event"] == "container_gap":
             text = f"a container's failure may have been missed {_when(event['t'], zero)}: {event['text']}"
             gaps.append(ContainerFailure("unwatched", event["t"] - (zero or 0.0), text))
     failures = [
         _failure(container_events, deploy, zero)
-        for container_events in attempts.values()
-        if any(attempt["failed"] for attempt in container_events)
+        for container_events in events_by_container.values()
+        if any(container_event["failed"] for container_event in container_events)
     ]
     return (*failures, *gaps[:1])
 
@@ -66,10 +69,15 @@ def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident
 
 
 def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
-    """Summarize one container's events as its first failure, with an excuse if one applies."""
+    """Summarize one container's events as its first failure, with an excuse if one applies.
+
+    A task is excused if its last attempt succeeded, and any container if the scenario allows it to fail.
+    ``zero`` is the time of the steady state.
+    """
     failed = [event for event in events if event["failed"] and not event.get("unfinished")]
     if not failed:
         return _unfinished(events[-1], deploy, zero)
+    # Count only the failures with an exit code. If none has one, report just the first.
     first, *later = [event for event in failed if event["code"] is not None] or failed[:1]
     name, owner, kind, code = first["name"], first["owner"], first["kind"], first["code"]
     excuse: Excuse = ""
@@ -88,7 +96,11 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
 
 
 def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None) -> ContainerFailure:
-    """Describe a container that was still running, with an excuse if one applies."""
+    """Describe a container that was still running, with an excuse if one applies.
+
+    Only tasks have to finish, and ``deploy.may_fail`` can excuse those too. ``zero`` is the time of the
+    steady state.
+    """
     name, owner, kind = event["name"], event["owner"], event["kind"]
     excuse: Excuse = "" if kind in TASKS else "long_running"
     if not excuse and deploy and deploy.allows_failure(name, owner):
@@ -107,4 +119,5 @@ def _subject(event: ContainerEvent) -> str:
 
 
 def _when(t: float, zero: float | None) -> str:
+    """Format ``t`` relative to the steady state at ``zero``, which is None if it was never reached."""
     return "before the steady state" if zero is None or t < zero else f"at {t - zero:.1f} s"

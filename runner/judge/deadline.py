@@ -20,27 +20,34 @@ POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
 
 
 def resolve_deadline(window: Window, track: Track) -> Resolution:
-    """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
+    """Decide whether one condition of an ``after`` expectation recovered by its deadline.
+
+    ``track`` holds the condition's sample results. A *hold* is the unbroken period in which it is met.
+    """
     frame = window.frame
     samples = _corrected_for_poll_times(track.marks, frame)
     if forbidden := _forbidden_event(track, samples):
         return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
+    # The last sample may lie beyond the window's end, if an undecided recovery was followed further.
     span = frame.opens, max([window.end, *(sample.t for sample in samples[-1:])])
-    counted = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
-    hold = follow(frame.new_hold(), counted)
+    counted_samples = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
+    hold = follow(frame.new_hold(), counted_samples)
     # The recovery lasted. It holds unless a gap or a later fault could have hidden a failure.
     if hold.complete and hold.start is not None:
         return (
-            _not_seen_to_last(frame, counted, hold.start)
+            _not_seen_to_last(frame, counted_samples, hold.start)
             or _events_missed(frame, track)
             or _masked_by_later_fault(window, hold.start)
-            or _recovered(window, track, counted, hold)
+            or _recovered(window, track, counted_samples, hold)
         )
     failures = [sample for sample in samples if sample.answer is Answer.VIOLATED]
     # It is violated only if it failed even on the best reading of the gaps, or was still failing at the end.
     best_case = follow(frame.new_hold(), _best_case(samples, frame))
-    if failures and (best_case.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted))):
+    if failures and (
+        best_case.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted_samples))
+    ):
         return _relapsed(window, samples, hold.relapse) if hold.relapse else _missed(window, samples)
+    # Neither a recovery nor a violation is certain. The remaining cases explain why the result is unknown.
     if frame.cut_short:
         incomplete = window.incomplete()
         return incomplete._replace(
@@ -48,7 +55,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
         )
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
-    gaps = [sample for sample in (*counted, *samples) if sample.is_gap]
+    gaps = [sample for sample in (*counted_samples, *samples) if sample.is_gap]
     gaps = gaps or [sample for sample in samples if sample.finding.neutral]
     if samples and not gaps:
         return unknown("the deadline fell between two observations", POLL_MORE)
@@ -56,7 +63,11 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
 
 
 def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Check a recovery that began at ``start`` for a relapse; return None if there is none."""
+    """Check the sample results (``marks``) of a recovery that began at ``start`` for a relapse.
+
+    Return a violation for a relapse, unknown if a gap or an early end leaves that open, and None if there is
+    none.
+    """
     hold = follow(window.frame.new_hold(), (sample for sample in marks if sample.t >= start))
     if hold.complete or hold.relapse is None:
         return _not_seen_to_last(window.frame, marks, start)
@@ -66,7 +77,11 @@ def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: 
 
 
 def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleResult | None:
-    """Return the first report of a crash, conflict or the like. Neither time nor a fault excuses it."""
+    """Return the first report of a forbidden event, such as a crash, since the condition was last met.
+
+    Neither time nor a fault excuses such an event. A failure that is only due to a silent node
+    (``silent_since``) is not one.
+    """
     tail = _tail(samples) if track.is_irreversible else []
     return next(
         (
@@ -79,7 +94,10 @@ def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleRes
 
 
 def _events_missed(frame: Frame, track: Track) -> Resolution | None:
-    """Return unknown if a forbidden event could have been missed. The last result covers the whole window."""
+    """Return unknown if a forbidden event, such as a crash, could have been missed; otherwise None.
+
+    Only the last sample result (``track.marks[-1]``) matters, because it covers the whole window.
+    """
     if track.is_irreversible and track.marks[-1].is_gap and not frame.cut_short:
         return unknown(track.marks[-1].finding.reason, track.marks[-1].finding.remedy)
     return None
@@ -101,13 +119,18 @@ def _not_seen_to_last(frame: Frame, samples: Sequence[SampleResult], start: floa
             (sample.t for sample in samples if sample.t > interruption[0].t and sample.answer is Answer.HELD),
             inf,
         )
+        # Even if the gap hid a relapse, it is harmless if the condition was met again by the deadline
+        # (``frame.limit``).
         if next_met_at > frame.limit + frame.sample_s:
             return unknown(f"met {_when(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
     return None
 
 
 def _masked_by_later_fault(window: Window, start: float) -> Resolution | None:
-    """Return unknown if the condition was met only without nodes that another fault had stopped."""
+    """Return unknown if the condition was met only without nodes that another fault had stopped.
+
+    ``start`` is when the recovery began. Return None if no unrecovered node had been stopped by then.
+    """
     if nodes := sorted(node for node, t in window.stopped_unrecovered.items() if t <= start):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
         return unknown(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
@@ -120,12 +143,17 @@ def _tail(samples: Sequence[SampleResult]) -> list[SampleResult]:
 
 
 def _fails_at_the_end(frame: Frame, samples: Sequence[SampleResult]) -> bool:
-    """Return whether the window ends with a failure that is too long to be a transient."""
+    """Return whether the window ends with a failure that is too long to be a transient.
+
+    The failure must last until the deadline (``frame.limit``) or longer, and must not end in a gap. The time
+    from which another fault excuses it (``frame.disturbed``) does not count towards its length.
+    """
     tail = _tail(samples)
     failures = [sample for sample in tail if sample.answer is Answer.VIOLATED]
     if not failures or tail[-1].is_gap or failures[-1].t < frame.limit:
         return False
-    return exceeds_resolution(min(failures[-1].t, frame.disturbed) - failures[0].t, frame.sample_s)
+    unexcused_s = min(failures[-1].t, frame.disturbed) - failures[0].t
+    return exceeds_resolution(unexcused_s, frame.sample_s)
 
 
 def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
@@ -134,24 +162,29 @@ def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> 
     A failure from an outdated poll becomes unknown unless another failure follows it. A result that was still
     pending takes on the failure that follows it.
     """
-    dated: list[SampleResult] = []
-    failure: Finding | None = None
+    corrected: list[SampleResult] = []
+    following_failure: Finding | None = None
+    # Go backwards in time. ``finding.early`` marks a pending result, and ``finding.polled`` is the poll's
+    # time.
     for t, finding in reversed(samples):
-        if finding.early and failure is not None:
-            finding = failure
+        if finding.early and following_failure is not None:
+            finding = following_failure
         elif finding.answer is not Answer.VIOLATED:
-            failure = None
-        elif failure is None and _is_outdated(t, finding, frame):
+            following_failure = None
+        elif following_failure is None and _is_outdated(t, finding, frame):
             reason = f"{finding.reason} (last polled at {(finding.polled or t) - frame.zero:.1f} s)"
             finding = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
         else:
-            failure = finding
-        dated.append(SampleResult(t, finding))
-    return dated[::-1]
+            following_failure = finding
+        corrected.append(SampleResult(t, finding))
+    return corrected[::-1]
 
 
 def _is_outdated(t: float, finding: Finding, frame: Frame) -> bool:
-    """Return whether the network had time to recover between a poll and both ``t`` and the deadline."""
+    """Return whether a result at ``t`` rests on a poll so old that the network may have recovered since.
+
+    The poll's age is measured at ``t``, or at the deadline (``frame.limit``) if that is earlier.
+    """
     return finding.polled is not None and exceeds_resolution(
         min(t, frame.limit) - finding.polled, frame.sample_s
     )
@@ -172,13 +205,10 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
         had_gap |= sample.t - previous.t > 1.5 * frame.sample_s  # a sample is missing
         is_long_gap = exceeds_resolution(sample.t - previous.t, frame.sample_s)
         failure_polled_at = previous.finding.polled if previous.answer is Answer.VIOLATED else None
-        # It may have recovered right after that poll.
+        # A pass follows a failure of slowly polled facts: assume a recovery right after the failed poll.
         if failure_polled_at is not None and sample.answer is Answer.HELD:
-            assumed.append(
-                SampleResult(
-                    max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed)), sample.finding
-                )
-            )
+            earliest_recovery = max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed))
+            assumed.append(SampleResult(earliest_recovery, sample.finding))
         # Assume that the condition was met throughout a long gap, or from the start of a brief gap that ends
         # with a pass.
         elif is_long_gap or (had_gap and sample.answer is Answer.HELD):
@@ -190,6 +220,7 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
             assumed.append(SampleResult(sample.t - frame.sample_s, previous.finding))
         assumed.append(sample)
         previous, had_gap = sample, False
+    # Assume that the condition was also met after the last known result.
     return [*assumed, SampleResult(previous.t + frame.sample_s, _ASSUMED)]
 
 
@@ -204,13 +235,14 @@ def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
 def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], hold: Hold) -> Resolution:
     """Return the held result of a recovery, with its start time and caveats."""
     finding = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
-    # The times of a list's recovery are those of its conjunction.
+    # In a list of conditions, only their conjunction (``window.joint``) gets the caveats about timing.
     caveats = finding.caveats + (_timing_caveats(window, samples, hold) if track is window.joint else ())
     start = hold.start or 0.0
-    observed = follow(window.frame.new_hold(), (sample for sample in samples if not sample.is_gap))
-    if track is window.joint and observed.start is not None and observed.start < start:
+    # If the gaps are ignored, the recovery may turn out to have begun earlier.
+    gapless_hold = follow(window.frame.new_hold(), (sample for sample in samples if not sample.is_gap))
+    if track is window.joint and gapless_hold.start is not None and gapless_hold.start < start:
         caveats += (
-            f"it may have recovered {_when(window.frame, observed.start)}, before a gap in the samples",
+            f"it may have recovered {_when(window.frame, gapless_hold.start)}, before a gap in the samples",
         )
     text = f"holds from {_when(window.frame, start)}"
     return Resolution(Answer.HELD, text, start, 0.0, coverage=finding.coverage, caveats=caveats)
@@ -228,6 +260,7 @@ def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold)
     relapses = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
     if brief := [t for t in relapses if t < frame.disturbed]:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_when(frame, brief[0])}",)
+    # Mention the other fault only if it became active at least one sample before the window closed.
     if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
         excused = len(relapses) - len(brief)
         caveats += (
@@ -241,21 +274,29 @@ def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold)
 
 
 def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
-    """Describe a missed deadline."""
+    """Return the violation for a missed deadline (``frame.limit``), noting the longest pass begun by then."""
     frame, failure = window.frame, _failure_at_deadline(window.frame, samples)
     met_periods = rules.runs(samples, lambda sample: sample.answer is Answer.HELD)
-    longest = max(
+    longest_met_s = max(
         (run[-1].t - run[0].t for run in met_periods if run[0].t <= frame.limit + EPSILON), default=0.0
     )
-    held_text = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
-    if longest >= frame.hold_s > 0:
+    held_text = (
+        f" (it held for {longest_met_s:.1f} s at most, {frame.hold_s:g} s wanted)"
+        if longest_met_s > 0
+        else ""
+    )
+    # The condition was met for long enough, so the recovery must have lacked the required progress.
+    if longest_met_s >= frame.hold_s > 0:
         held_text = " (progress did not last)"
     text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held_text}"
     return _violated(f"{text}: {failure.finding.reason}{_late_recovery_text(window)}", failure)
 
 
 def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) -> Resolution:
-    """Describe a recovery that did not last, and was not repeated by the deadline."""
+    """Return the result of a recovery that did not last (``lost``), and was not repeated by the deadline.
+
+    It is a violation, or unknown if another fault may have caused the relapse.
+    """
     frame = window.frame
     after_loss = [sample for sample in samples if sample.t >= lost.lost_at]
     failure = _failure_at_deadline(frame, after_loss)
@@ -279,20 +320,26 @@ def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) ->
 
 
 def _failure_at_deadline(frame: Frame, samples: Sequence[SampleResult]) -> SampleResult:
-    """Return the failure at the deadline or, if the condition was met then, the next one."""
+    """Return the failure at the deadline (``frame.limit``), else the next one, else the last one."""
     decided = [sample for sample in samples if sample.answer is not Answer.UNKNOWN]
     timely_count = sum(sample.t <= frame.limit + EPSILON for sample in decided)
-    ordered = [*decided[max(0, timely_count - 1) :], *reversed(decided)]
-    return next(sample for sample in ordered if sample.answer is Answer.VIOLATED)
+    # Search forwards from the last result by the deadline, then backwards from the end.
+    search_order = [*decided[max(0, timely_count - 1) :], *reversed(decided)]
+    return next(sample for sample in search_order if sample.answer is Answer.VIOLATED)
 
 
 def late_recovery(window: Window) -> float | None:
-    """Return the time from which all conditions were met after a missed deadline, if they were."""
-    late = window.late_hold
-    if late.start is None or late.start <= window.frame.limit:
+    """Return the time from which all conditions were met after a missed deadline, if they were.
+
+    The recovery counts if it lasted for the whole hold, or at least for longer than the resolution.
+    """
+    late_hold = window.late_hold
+    if late_hold.start is None or late_hold.start <= window.frame.limit:
         return None
-    has_lasted = late.complete or exceeds_resolution(late.last_met - late.start, late.sample_s)
-    return late.start if has_lasted else None
+    has_lasted = late_hold.complete or exceeds_resolution(
+        late_hold.last_met - late_hold.start, late_hold.sample_s
+    )
+    return late_hold.start if has_lasted else None
 
 
 def _late_recovery_text(window: Window) -> str:

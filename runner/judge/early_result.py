@@ -24,6 +24,7 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     if expectation.phase != "after" or expectation.missing:
         return None
     verdict = judge(scenario, events)
+    # ``of`` names the fault occurrence that a result is about; "faults" stands for all of them.
     judged_faults = {result.of for result in verdict.expectations}
     faults_verified = all(
         is_proved(fault)

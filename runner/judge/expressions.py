@@ -69,6 +69,7 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
         needs = needs_of(leaf.bound, leaf.graph)
         merged, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
         return soundness.decide(merged, view, needs)
+    # A predicate that was written for the earlier ``judge`` interface derives its own result.
     if earlier_predicates.uses_judge(type(check := leaf.predicate)):
         return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
@@ -77,6 +78,7 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
+    # Several pieces of evidence must all hold. An empty list is judged as empty evidence.
     return conjunction([soundness.decide(part, view, needs) for part in evidence or [Evidence()]])
 
 
@@ -85,12 +87,14 @@ def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
 
 
 def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
-    """Split a check by layer. Without declared participants, some checks also span all layers."""
-    # Without participants, nothing else says that the layers belong together.
-    # ``joins_layers`` marks a predicate that may also be checked across all layers.
-    joins = isinstance(targets, Predicate) and targets.joins_layers
-    is_joint = joins and not (needs.facts or view.roster.participants.declared)
-    return layer_split.split(view, targets, needs, also_whole=is_joint)
+    """Split a check into one part for each layer of the network, such as consensus and execution clients.
+
+    A predicate with ``joins_layers`` that needs no facts gets a further part with all nodes, unless declared
+    participants already link the layers.
+    """
+    can_join_layers = isinstance(targets, Predicate) and targets.joins_layers
+    checks_all_nodes_too = can_join_layers and not (needs.facts or view.roster.participants.declared)
+    return layer_split.split(view, targets, needs, also_whole=checks_all_nodes_too)
 
 
 def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
@@ -98,7 +102,11 @@ def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
 
 
 def _examine(view: View, declared: NodePredicate) -> tuple[Evidence, Needs]:
-    """Examine a predicate in the units of ``head``. A counterexample in its own unit may count too."""
+    """Return a predicate's evidence in one layer, and the observations that the predicate needs.
+
+    A fact about blocks is replaced by one that numbers the same blocks as ``head`` does. With
+    ``also_in_own_unit``, a counterexample in the fact as ``declared`` takes precedence.
+    """
     check = _in_head_units(view, declared)
     evidence = cast(Evidence, check.examine(view))
     if check is not declared and declared.also_in_own_unit:
@@ -119,7 +127,7 @@ def _in_head_units(view: View, check: NodePredicate) -> NodePredicate:
 
 
 def _subject(leaf: Is | Named) -> Is | Predicate:
-    """Return the object that has a condition's fields."""
+    """Return the object that has a condition's fields, such as its targets: the bound or the predicate."""
     return leaf if isinstance(leaf, Is) else leaf.predicate
 
 
@@ -156,11 +164,13 @@ def awaits_witness(that: That, *, negated: bool = False) -> bool:
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):
         return awaits_witness(that.inner, negated=not negated)
+    # Negation turns a required event into a forbidden one, and vice versa.
     return (isinstance(that, Named) and that.predicate.awaits_witness) is not negated
 
 
 def is_irreversible(that: That) -> bool:
     """Return whether an expression forbids an event, so that it stays violated once it is."""
+    # ``afterwards`` marks a predicate whose result is known only after the run.
     is_decided_afterwards = any(
         isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that)
     )
@@ -185,7 +195,7 @@ def required_nodes(expression: That, view: View) -> set[str]:
 
 
 def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
-    """Return the clients that leave a condition to their partners."""
+    """Return the clients that need not meet a condition, because a partner client reports its facts."""
     if isinstance(leaf, Is):
         return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
     is_split = _is_per_layer(leaf.predicate) or leaf.predicate.exempts_layers
@@ -205,9 +215,10 @@ def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[Pr
 
 
 def progress_due(expression: That, view: View, tolerate_s: float) -> dict[str, float]:
-    """Return the targets of a required ``progress`` that have not risen since a restart.
+    """Map each target of a required ``progress`` that has not risen since its restart to a deadline.
 
-    Each has the time from which that is a violation.
+    The deadline is the time from which the lack of progress is a violation; the latest, if several checks
+    apply.
     """
     due: dict[str, float] = {}
     for check, layer in _progress_checks(expression, view):
@@ -226,6 +237,7 @@ def _progress_checks(expression: That, view: View) -> Iterator[tuple[Predicate, 
 def progress_fact(expression: That) -> str:
     """Return the fact of a ``progress`` that is checked at every sample; empty for other expressions."""
     rise = expression.predicate.required_rise() if isinstance(expression, Named) else None
+    # A ``progress`` with a required total (``gain``) is checked over the whole window instead.
     return rise.fact if rise and rise.gain is None else ""
 
 
@@ -235,12 +247,16 @@ def has_where(that: That) -> bool:
 
 
 def is_clean(that: That, view: View) -> bool:
-    """Return whether a cheap check shows that an expression is not violated."""
+    """Return whether a cheap check shows that an expression is not violated.
+
+    False proves nothing. Only single predicates have such a check.
+    """
     if not isinstance(that, Named) or earlier_predicates.uses_judge(type(that.predicate)):
         return False
     check = that.predicate
     if view.memory.layers.is_plain or not _is_per_layer(check):
         return check.is_clean(view)
+    # Check each layer, with the fact both as declared and as numbered like ``head``.
     views = (part.view for part in _parts(view, check, check.needs()))
     return not has_where(that) and all(
         check.is_clean(layer_view) and _in_head_units(layer_view, check).is_clean(layer_view)
@@ -289,10 +305,12 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
     facts = {"height", "head", "finalized"}
     for expression in expressions(scenario):
         for leaf in leaves(expression):
+            # Any string field of a predicate may name a fact.
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             facts.update(value for value in values if isinstance(value, str))
             facts.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
             facts.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
+    # Add the facts with which each group of nodes numbers the same blocks as ``head`` does.
     groups = declarations(scenario.network).values()
     return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 
@@ -300,7 +318,7 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
     """Return the facts whose interval must be learned before their progress can be judged."""
     # Identify the predicates of ``always`` expectations, which are checked throughout the run.
-    always = set(
+    always_ids = set(
         map(
             id,
             predicates(
@@ -309,7 +327,7 @@ def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
         )
     )
     facts = (
-        predicate.fact_to_pace(throughout=id(predicate) in always)
+        predicate.fact_to_pace(throughout=id(predicate) in always_ids)
         for predicate in predicates(*expressions(scenario))
     )
     return tuple(dict.fromkeys(filter(None, facts)))

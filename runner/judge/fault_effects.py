@@ -52,12 +52,13 @@ def missing_effect(
 def _delays(
     index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the description and remedy of each start that was too late."""
+    """Yield a description and a remedy for each start of a fault occurrence that was too late."""
     # The step itself was postponed: it could only be scheduled after its due time.
     for event in index.effects:
         if event["event"] == "postponed" and event["step"] == occurrence.step:
             late_s = occurrence.start - event["due"]
             allowed_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
+            # The event belongs to this occurrence only if their start times agree.
             if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
                 reason = f"it began {late_s:.1f} s after its planned time"
                 if event["due"] < index.start:
@@ -67,7 +68,8 @@ def _delays(
                     )
                 else:
                     yield reason, CHECK_LOAD
-    # The agents applied the fault late. The allowed delay grows with the interval's length.
+    # The agents applied the fault late. The allowed delay is a fraction of the interval's length, between
+    # ``LATE_MIN_S`` and ``SHIFT_S``. An instantaneous fault gets the maximum.
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
@@ -84,7 +86,7 @@ def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
 
 def _senders(index: JournalIndex, occurrence: Occurrence) -> tuple[set[str], str]:
-    """Return the nodes whose own traffic was seen, and why the measurement was incomplete, if it was."""
+    """Return the nodes that sent traffic during a fault, and the measurement's problem, if it had one."""
     senders, problem = set[str](), ""
     for event in index.effects:
         if (
@@ -107,6 +109,7 @@ def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
 
 def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
     """Require that each twin kept running and sent traffic. Return the problem, or an empty string."""
+    # The twins (the duplicates of the nodes) are the targets on side "b" of the partition.
     twins = [name for name in occurrence.targets if name in occurrence.sides.get("b", ())]
     for crash in index.processes.crashes:
         if crash.node in twins and occurrence.start <= crash.t <= min(index.closed, occurrence.end or inf):
@@ -127,7 +130,11 @@ def _dns(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
-    """Require that a target reached its memory limit, unless the fault also limits another resource."""
+    """Require that a target reached its memory limit, unless the fault also limits another resource.
+
+    Return the problem, or an empty string. A target reached its limit if it came close to it, had an
+    allocation failure, or crashed.
+    """
     peak = 0
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
@@ -154,7 +161,11 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:
-    """Check that a node's CPU or disk limit comes from this fault, and not only from an overlapping one."""
+    """Check that a node's CPU or disk limit comes from this fault, and not only from an overlapping one.
+
+    That is so unless this fault sets only ``memory`` and another fault limits the node's resources at the
+    same time.
+    """
     return occurrence.drawn_fields != {"memory"} or not any(
         other.name != occurrence.name
         and "starved" in other.claims

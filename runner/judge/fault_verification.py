@@ -117,6 +117,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
         return _until_lost(index, occurrence, intervals, ended_by)
     verified = tuple(_verify_interval(index, reachable, interval) for interval in intervals)
     wipes = wipe_evidence(index, occurrence)
+    # Evidence of whether the fault stayed in place: its removal by others, escaped nodes and disk wipes.
     lapses = (*_lapses(index, occurrence, intervals), *escape_evidence(index, occurrence, intervals), *wipes)
     evidence = (
         tuple(
@@ -141,6 +142,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if effective and (missing := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = missing
         effective, reason, evidence = None, missing_evidence.seen, (*evidence, missing_evidence)
+    # The heal is unverified if any node was lost. ``_reachable_part`` then returns a copy.
     if healed and reachable is not occurrence:
         healed, heal_problem = None, _unreachable_reason(index, occurrence, float("inf"))
     return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
@@ -149,7 +151,11 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
 def _until_lost(
     index: JournalIndex, occurrence: Occurrence, intervals: list[Interval], ended_by: EndedBy
 ) -> Proof:
-    """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown."""
+    """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown.
+
+    ``index.hidden`` has the time from which each node was unobservable; the earliest ends the verification.
+    The result is confirmed or unknown, never disproved.
+    """
     lost_at, reason = (
         min(index.hidden[node] for node in occurrence.targets),
         _unreachable_reason(index, occurrence, float("inf")),
@@ -188,6 +194,7 @@ def _until_lost(
 def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
     """Return the fault occurrence restricted to the targets that are still observable at its end."""
     end = index.closed if occurrence.end is None else occurrence.end
+    # ``index.hidden`` has the time from which each node stayed unobservable.
     lost = {node for node, since in index.hidden.items() if since < end + TOLERANCE_S}
     return (
         replace(occurrence, targets=tuple(node for node in occurrence.targets if node not in lost))
@@ -203,7 +210,7 @@ def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -
 
 
 def _clip(index: JournalIndex, interval: Interval) -> Interval:
-    """Truncate a fault's active interval at the run's final heal, which may have come early."""
+    """Truncate a fault's interval at the end of observation. An open-ended one ends at the final heal."""
     end = index.healing if interval.end is None else min(interval.end, index.closed)
     return Interval(interval.start, end, interval.units)
 
@@ -212,27 +219,32 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     """Verify each claim in one interval, and derive when the fault took effect and was healed."""
     known_claims = [claims()[claim] for claim in _claims(occurrence, interval) if claim in claims()]
     measured = tuple((claim.name, claim.prove(index, occurrence, interval)) for claim in known_claims)
+    # The change of the network state that applied the fault; ``change.done`` is when the agents finished it.
     change = index.line.near(interval.start)
     effect_times = [result.effective_at for _, result in measured if result.effective_at is not None]
     heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
     all_effective = measured and all(result.effective is True for _, result in measured)
     effective_at = max(effect_times) if all_effective and effect_times else None
-    leaks = [until - since for _, since, until in escaped(index, occurrence, interval)]
+    # The times without the fault's effect: each escape of a node, and the delay until it took effect.
+    leak_durations_s = [until - since for _, since, until in escaped(index, occurrence, interval)]
     if effective_at is not None:
-        leaks.append(max(0.0, effective_at - interval.start))
+        leak_durations_s.append(max(0.0, effective_at - interval.start))
     return VerifiedInterval(
         interval.start,
         change.done if change else None,
         effective_at,
         interval.end,
         max(heal_times) if heal_times and all(result.healed is True for _, result in measured) else None,
-        max(leaks, default=None),
+        max(leak_durations_s, default=None),
         measured,
     )
 
 
 def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> dict[str, None]:
-    """Return the errors reported during injection. They are a likely cause, not evidence."""
+    """Return the errors reported during injection, as the keys of a dict, which removes duplicates.
+
+    They are a likely cause of an ineffective fault, not evidence.
+    """
     changes = [index.line.near(interval.start) for interval in intervals]
     return dict.fromkeys(problem for change in changes if change for problem in change.problems)
 
@@ -256,7 +268,10 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
 def _overall(
     occurrence: Occurrence, verified: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
 ) -> tuple[bool | None, str]:
-    """Return whether the fault took effect, and the reason if it was disproved or is unverified."""
+    """Return whether the fault took effect, and the reason if it was disproved or is unverified.
+
+    The result is None if it is unverified. ``lapses`` is the evidence of whether the fault stayed in place.
+    """
     refuted_evidence = [
         item
         for interval in verified
@@ -310,6 +325,7 @@ def _healed(
         ),
         "",
     )
+    # A fault that lasts to the end of the run has no heal to verify, so it needs no reason.
     return None, "" if occurrence.stays else (reason or "the fault's removal was not measured")
 
 
@@ -318,6 +334,7 @@ def _lapses(
 ) -> tuple[records.Evidence, ...]:
     """Return evidence that the fault was removed externally while it should have been active."""
     evidence: dict[tuple[str, str, float], records.Evidence] = {}
+    # The names under which the agents' ``lapsed`` events report the mechanisms of this fault.
     kinds = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
     for event in index.lapses:
         node = event.get("node")
@@ -326,9 +343,8 @@ def _lapses(
         start = float(event.get("from") or event["t"])
         end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)
         for interval in intervals:
-            overlap_s = min(end, interval.end if interval.end is not None else end) - max(
-                start, interval.start
-            )
+            overlap_end = min(end, interval.end if interval.end is not None else end)
+            overlap_s = overlap_end - max(start, interval.start)
             if overlap_s <= 0:
                 continue
             until = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"

@@ -52,7 +52,7 @@ class Frame:
     others: OtherFaults = field(default_factory=OtherFaults)
 
     def among(self, others: OtherFaults) -> Frame:
-        """Return this window with the other faults that act in or after it."""
+        """Return a copy of this window that knows the other faults, and from when they excuse a relapse."""
         return replace(self, others=others, disturbed=others.excused_from)
 
     def new_hold(self) -> Hold:
@@ -69,11 +69,17 @@ class Frame:
         return self.hold_s - self.sample_s / 4
 
     def onset(self, t: float) -> float | None:
-        """Return when the fault last took effect by ``t``; None outside ``during``."""
+        """Return when the fault last took effect by ``t``, or its first onset if ``t`` precedes them all.
+
+        Only ``during`` windows have onsets; return None for the others.
+        """
         return max(
             (onset for onset in self.onsets if onset <= t), default=self.onsets[0] if self.onsets else None
         )
 
     def reopened(self, t: float) -> float | None:
-        """Return the start of the window's interval that contains ``t``; None in the first interval."""
+        """Return the start of the latest span that has begun by ``t``; None until the second span begins.
+
+        A window has several spans if its fault flaps.
+        """
         return max((start for start, _ in self.spans[1:] if start <= t + EPSILON), default=None)

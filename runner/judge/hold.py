@@ -58,7 +58,10 @@ class Hold:
         self.failing_since, self.last_met = None, t
         if self.complete:
             return
+        # ``confirmed`` is set only by conditions that require progress.
         self._needs_rise = found.confirmed is not None
+        # A hold can only start by the deadline (``limit``). It is complete once it is long enough and
+        # confirmed.
         if self.start is None and (start := met_from(t, found, measuring_since)) <= self.limit + EPSILON:
             self.start = start
         if self.start is not None:
@@ -69,10 +72,11 @@ class Hold:
         if not self.complete or self.start is None:
             self.start = None
         elif finding.answer is Answer.VIOLATED:
-            since = t if self.failing_since is None else self.failing_since
-            self.failing_since = since if t < self.excused_from else None
-            if exceeds_resolution(min(t, self.excused_from) - since, self.sample_s):
-                self.relapse = Relapse(self.start, since)
+            failure_start = t if self.failing_since is None else self.failing_since
+            # Only the part of a failure before ``excused_from`` counts towards a relapse.
+            self.failing_since = failure_start if t < self.excused_from else None
+            if exceeds_resolution(min(t, self.excused_from) - failure_start, self.sample_s):
+                self.relapse = Relapse(self.start, failure_start)
                 self.start, self.complete, self.failing_since = None, False, None
 
     @property

@@ -64,7 +64,7 @@ class Stall(NamedTuple):
         return self.lost_s >= SEVERE * (self.end - self.start)
 
     def lost_in(self, start: float, end: float) -> float:
-        """Return the time that was lost within an interval."""
+        """Return the seconds lost within an interval, assuming an even loss over the whole stall."""
         return self.lost_s * max(0.0, min(end, self.end) - max(start, self.start)) / (self.end - self.start)
 
 
@@ -91,11 +91,15 @@ class HostStalls:
         return sum(stall.lost_in(start, end) for stall in self.between(start, end))
 
     def disruptions(self, memory_s: float = 0.0) -> list[Span]:
-        """Return the severe stalls with their aftermath, as seen by a check that looks back ``memory_s``."""
+        """Return the time ranges of the severe stalls and their aftermath, each extended by ``memory_s``.
+
+        ``memory_s`` is how far a check looks back, so that its results reflect a stall for that much longer.
+        """
         return _merged([(start, end + memory_s) for start, end in self._disruptions])
 
     def free_s(self, start: float, end: float, disruptions: Sequence[Span]) -> float:
         """Return the time of an interval that is neither lost nor part of ``disruptions``."""
+        # Clamp the disruptions to the interval. The edges then pair up into the ranges between them.
         edges = [start, *(min(max(t, start), end) for span in disruptions for t in span), end]
         free = zip(edges[::2], edges[1::2], strict=True)
         return sum(
@@ -105,14 +109,19 @@ class HostStalls:
         )
 
     def deadline(self, start: float, limit: float) -> float:
-        """Return when the nodes have had the time from ``start`` to ``limit``, and are not disrupted."""
+        """Return the deadline ``limit``, postponed by the time that the nodes lost in stalls since ``start``.
+
+        A deadline that then falls into a severe stall or its aftermath moves to the end of that disruption.
+        """
         extended = limit
+        # The added time may contain further stalls, so repeat until the deadline settles.
         while (postponed := limit + self.lost_s(start, extended)) > extended + 0.01:
             extended = postponed
         return next((end for begin, end in self._disruptions if begin <= extended <= end), extended)
 
     def describe(self, start: float, end: float, zero: float) -> str:
         """Describe the stalls that can affect an interval, by the cause that lost the most time."""
+        # Prefer stalls close to the interval, then earlier ones, then any.
         stalls = self.between(start - MAX_AFTERMATH_S, end + ONSET_S) or self.between(-inf, end) or self._all
         cause = max(_CAUSES, key=lambda name: sum(stall.lost_s for stall in stalls if stall.cause == name))
         period = f"between {stalls[0].start - zero:.1f} s and {stalls[-1].end - zero:.1f} s"
@@ -137,6 +146,7 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
         if not (injected and event.get("cause") in ("io", "memory")):
             yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
     sample_s = index.every()
+    # A gap in the samples begins when the next sample was due. ``index.blind`` has the monitor's own gaps.
     sampling_gaps = [
         (earlier + sample_s, later)
         for earlier, later in pairwise(index.samples)
@@ -151,6 +161,7 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
 
 def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
     """Cut stalls into consecutive pieces. Where stalls overlap, the one that loses more time counts."""
+    # Sweep over all start and end times, keeping the stalls that cover the current piece.
     waiting = sorted(stalls, reverse=True)
     active: list[Stall] = []
     for start, end in pairwise(sorted({t for stall in stalls for t in (stall.start, stall.end)})):
@@ -158,11 +169,16 @@ def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
             active.append(waiting.pop())
         if active := [stall for stall in active if stall.end >= end]:
             lost_s = max(stall.lost_in(start, end) for stall in active)
-            yield Stall(start, end, lost_s, min(active, key=lambda stall: stall.cause == "unobserved").cause)
+            # Prefer a measured cause to "unobserved".
+            cause = min(active, key=lambda stall: stall.cause == "unobserved").cause
+            yield Stall(start, end, lost_s, cause)
 
 
 def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
-    """Return each series of adjacent severe stalls, extended by its aftermath."""
+    """Return the time range of each series of adjacent severe stalls, including its aftermath.
+
+    A range begins up to ``ONSET_S`` early, because a sample that was under way can already show the stall.
+    """
     series: list[Stall] = []
     for stall in (stall for stall in stalls if stall.is_severe):
         # Stalls less than 0.2 s apart count as adjacent.
@@ -190,19 +206,28 @@ def _merged(spans: Sequence[Span]) -> list[Span]:
 
 
 def extended_window(window: Window, stalls: HostStalls) -> Window | None:
-    """Return an ``after`` window's counterpart whose deadline counts only running time, if that differs."""
+    """Return a copy of an ``after`` window with its deadline (``frame.limit``) postponed by host stalls.
+
+    Return None for other windows, and if no stall postpones the deadline.
+    """
     frame = window.frame
     if window.phase != "after" or not frame.spans:
         return None
-    limit = stalls.deadline(frame.opens, frame.limit)
-    if limit <= frame.limit:
+    new_deadline = stalls.deadline(frame.opens, frame.limit)
+    if new_deadline <= frame.limit:
         return None
-    shift_s = limit - frame.limit
-    watched = max(window.end + shift_s, limit + RESOLUTION_S + 2 * frame.sample_s)  # to see a failure last
-    end = max(window.end, min(watched, frame.run_end, frame.disturbed))
-    cut_short = frame.cut_short or ("the observation ended" if end < limit + frame.sample_s else "")
+    shift_s = new_deadline - frame.limit
+    # Shift the end too, and watch long enough to tell a lasting failure at the deadline from a transient.
+    desired_end = max(window.end + shift_s, new_deadline + RESOLUTION_S + 2 * frame.sample_s)
+    # Samples stop counting when the run ends, or when another fault excuses a failure (``disturbed``).
+    possible_end = min(desired_end, frame.run_end, frame.disturbed)
+    end = max(window.end, possible_end)  # never shorter than the original window
+    # The result needs at least one sample after the new deadline.
+    cut_short = frame.cut_short or ("the observation ended" if end < new_deadline + frame.sample_s else "")
     spans = (*frame.spans[:-1], (frame.spans[-1][0], end))
-    extended = replace(frame, limit=limit, closes=frame.closes + shift_s, spans=spans, cut_short=cut_short)
+    extended = replace(
+        frame, limit=new_deadline, closes=frame.closes + shift_s, spans=spans, cut_short=cut_short
+    )
     return Window(window.expectation, extended)
 
 
@@ -215,7 +240,11 @@ class StallReview:
         self._stalls, self._index, self._memory, self._units = stalls, index, memory, units
 
     def review(self, resolution: Resolution, window: Window, extended: Window | None) -> Resolution:
-        """Return a window's result, or unknown if stalls explain it. ``extended`` has had its samples."""
+        """Return a window's result (``resolution``), or unknown if host stalls can explain it.
+
+        ``extended`` is the same window with its deadline postponed by the stalls. It must have been fed its
+        samples.
+        """
         if not self._stalls or window.phase == "before" or not window.frame.spans:
             return resolution
         if resolution.answer is Answer.UNKNOWN:
@@ -239,13 +268,20 @@ class StallReview:
         return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
 
     def _unknown(self, text: str, window: Window, since: float | None = None) -> Resolution:
-        """Return an unknown result whose reason ends with a description of the stalls."""
+        """Return an unknown result whose reason ends with a description of the stalls.
+
+        They are the stalls from the window's onset on or, under ``always``, from the failure at ``since`` on.
+        """
         frame = window.frame
         start = since if since is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
 
     def _with_stall(self, resolution: Resolution, window: Window) -> Resolution:
-        """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps."""
+        """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps.
+
+        Stalls that lost less than the resolution in total, and mere gaps in the observation, leave the result
+        unchanged.
+        """
         start, frame = _onset(window), window.frame
         recorded = [stall for stall in self._stalls.between(start, window.end) if stall.cause != "unobserved"]
         if sum(stall.lost_s for stall in recorded if stall.is_severe) < RESOLUTION_S:
@@ -269,8 +305,10 @@ class StallReview:
 
     def _is_counterexample(self, window: Window, track: Track, sample: SampleResult) -> bool:
         """Return whether a liveness condition failed because of a crash or a finality conflict."""
+        # A fork counts only among finalized blocks.
         if any(cause.kind == "fork" for cause in sample.finding.causes):
             return any(getattr(check, "fact", "") == "finalized" for check in predicates(track.that))
+        # A crash counts only against a predicate that needs responses, and until the node has started again.
         if not (predicate := _predicate(track.that)) or predicate.needs().kind != "response":
             return False
         starts = [(event["node"], event["t"]) for event in self._index.life if event["event"] == "started"]
@@ -305,33 +343,51 @@ class StallReview:
         return explained
 
     def _explains_episode(
-        self, window: Window, predicate: Predicate | None, episode: Sequence[SampleResult], spans: list[Span]
+        self,
+        window: Window,
+        predicate: Predicate | None,
+        episode: Sequence[SampleResult],
+        disrupted_spans: list[Span],
     ) -> bool:
-        """Return whether an unbroken failure is within the tolerance once the stalls are taken out."""
+        """Return whether an unbroken failure is within the tolerance once the stalls are taken out.
+
+        ``episode`` holds the consecutive failed samples.
+        """
         frame = window.frame
         start, end = (sample.finding.polled or sample.t for sample in (episode[0], episode[-1]))
+        # Give even a single failed sample a duration.
         end = max(start, end) + 0.01
-        free_s = self._stalls.free_s(start, end, spans)
-        excused_s = end - start - free_s
+        undisrupted_s = self._stalls.free_s(start, end, disrupted_spans)
+        excused_s = end - start - undisrupted_s
+        # The part outside the stalls must be within ``tolerate``. An ``after`` window has no such allowance,
+        # so there it may be as long as the excused part, up to the resolution.
         allowed_s = min(RESOLUTION_S, excused_s) if window.phase == "after" else frame.tolerate_s
-        if excused_s > EPSILON and free_s <= allowed_s + EPSILON:
+        if excused_s > EPSILON and undisrupted_s <= allowed_s + EPSILON:
             return True
         if not (predicate and predicate.required_rise()) or window.phase == "after":
             return False
-        # An earlier stall lengthens a block gap, which exceeds the stall time only later.
-        since = start - (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
+        # A progress check notices a block gap only after ``INTERVALS`` block intervals, so a stall that ended
+        # shortly before the failure can explain it too. Add such stalls to the tolerance.
+        lookback_s = (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
+        lookback_start = start - lookback_s
         delay_s = sum(
             disrupted_to - disrupted_from
             for disrupted_from, disrupted_to in self._stalls.disruptions()
-            if since < disrupted_from and disrupted_to < start
+            if lookback_start < disrupted_from and disrupted_to < start
         )
         return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
 
     def _late_openings(self, window: Window) -> list[Span]:
-        """Return the parts of a ``during`` window in which ``within`` has not passed in running time."""
-        pairs = zip(window.frame.onsets, window.frame.spans, strict=False)
-        late = [(opens, self._stalls.deadline(onset, opens)) for onset, (opens, _) in pairs]
-        return [(opens - EPSILON, end) for opens, end in late if end > opens]
+        """Return the time ranges by which host stalls delay the opening of each span of a ``during`` window.
+
+        A span opens ``within`` after the fault's onset. Time that was lost in stalls does not count towards
+        that.
+        """
+        onsets_and_spans = zip(window.frame.onsets, window.frame.spans, strict=False)
+        openings = [(opens, self._stalls.deadline(onset, opens)) for onset, (opens, _) in onsets_and_spans]
+        return [
+            (opens - EPSILON, delayed_opens) for opens, delayed_opens in openings if delayed_opens > opens
+        ]
 
     def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
         """Return whether a fact that should stand still rose only by work that a stall had delayed.
@@ -349,6 +405,7 @@ class StallReview:
 
     def _explains_changes(self, window: Window, fact: str) -> bool:
         """Return whether a fact, such as a Raft term, changed only in stalls and their aftermath."""
+        # A change may be seen up to one poll after it happened.
         lag_s = self._memory.visibility.poll_interval_s(fact)
         spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
         changes = [
@@ -370,10 +427,12 @@ class StallReview:
         free_fraction = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
         if predicate and (rise := predicate.required_rise()) and rise.gain:
             gained = rise.gain - (finding.distance or 0.0)
-            # Extrapolate the gain, plus one for rounding if there was any, to the whole window.
+            # If less than half of the window was undisrupted, the gain proves nothing. Otherwise extrapolate
+            # it, plus one for rounding if there was any, to the whole window.
             return free_fraction < 0.5 or (
                 free_fraction < 1 - EPSILON and (gained + min(1, gained)) / free_fraction > rise.gain
             )
+        # A missed percentage is explained if at least as large a part of the window was disrupted.
         if finding.unit == "%":
             return 100 * (1 - free_fraction) >= (finding.distance or 0.0) > 0
         # A missing event, such as a log line, is explained if enough of the window was disrupted.
@@ -393,12 +452,17 @@ class StallReview:
     # -- passes
 
     def _is_idle_by_stall(self, window: Window, track: Track) -> bool:
-        """Return whether a required standstill was never seen for long enough on a running host."""
+        """Return whether host stalls can explain the standstill that a condition requires.
+
+        A stalled host also looks like a standstill, so the undisrupted part of the window must be long enough
+        to show one by itself (``needed_s``).
+        """
         if not _expects_idleness(track.that):
             return False
         frame, spans = window.frame, self._stalls.disruptions()
         (predicate,) = predicates(track.that)
         needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(predicate))
+        # In an ``after`` window, the time just before it opens counts too.
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
         disrupted_s = sum(
             max(0.0, min(disrupted_to, window.end) - max(disrupted_from, start))
@@ -408,7 +472,11 @@ class StallReview:
 
 
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
-    """Resolve a window as if the selected failures of each member had been coverage gaps."""
+    """Resolve a window as if the selected failures of each member had been coverage gaps.
+
+    ``select`` returns the failures of one condition. The tracks' sample results (``marks``) are replaced
+    temporarily, and restored afterwards.
+    """
     tracks = window.tracks()
     saved = [(track.marks, track.last) for track in tracks]
     gap = Finding(Answer.UNKNOWN, "the host stalled", remedy=REMEDY)
@@ -425,6 +493,8 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
             ]
             if track.cumulative and selected_times:
                 track.last = gap
+        # The conjunction's track, if there is one, precedes the members. It fails only where a member still
+        # does.
         for joint in tracks[: -len(window.members)]:
             joint.marks = [
                 SampleResult(sample.t, gap)
@@ -460,6 +530,7 @@ def _is_safety(expression: That) -> bool:
         return False
     if is_cumulative(expression):
         return not awaits_witness(expression)
+    # "neither": nodes that do nothing make the predicate neither pass nor fail.
     return predicate is not None and predicate.needs().when_idle == "neither"
 
 

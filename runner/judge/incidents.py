@@ -40,15 +40,20 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
 
 
 def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Iterator[Incident]:
-    """Yield the lowest height at which members of the network finalized different blocks."""
+    """Yield the lowest height at which members of the network finalized different blocks.
+
+    ``memory`` is the history of the network or of one layer. Yield nothing if there is no conflict.
+    """
     ledger = memory.ledgers.get(FINAL)
     for height in sorted(ledger.forked) if ledger else ():
+        # For each block at this height: the members that reported it, with the time of each report.
         reports = [
             {node: reporters[node] for node in history.roster.members if node in reporters}
             for reporters in ledger.reports[height].values()
         ]
         sides = sorted(filter(None, reports), key=len, reverse=True)
         if len(sides) > 1:
+            # The conflict began when a second block was first reported.
             at_s = sorted(min(side.values()) for side in sides)[1] - index.start
             groups = " against ".join(names(list(side), 3) for side in sides[:3])
             text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"

@@ -21,12 +21,12 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         return _resolve_cumulative(window, track)
     frame = window.frame
     samples = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
-    failed = _untolerated(window, samples)
-    if violations := [sample for sample in failed if sample.answer is Answer.VIOLATED]:
+    untolerated = _untolerated(window, samples)
+    if violations := [sample for sample in untolerated if sample.answer is Answer.VIOLATED]:
         worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
-        counted = sum(not sample.finding.neutral for sample in track.marks)
+        sample_count = sum(not sample.finding.neutral for sample in track.marks)
         text = _timed_reason(window, violations[0]) + (
-            f" (in {len(violations)} of {counted} samples)" if len(violations) > 1 else ""
+            f" (in {len(violations)} of {sample_count} samples)" if len(violations) > 1 else ""
         )
         if frame.tolerate_s:
             text += f", for longer than the tolerated {frame.tolerate_s:g} s"
@@ -35,8 +35,9 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         )
     if frame.cut_short:
         return window.incomplete()
-    if failed:
-        return unknown(_timed_reason(window, failed[0]), failed[0].finding.remedy)
+    if untolerated:
+        return unknown(_timed_reason(window, untolerated[0]), untolerated[0].finding.remedy)
+    # The samples held only provisionally, and the window closed before that was confirmed.
     if track.withdrawn:
         return unknown(track.withdrawn.reason, track.withdrawn.remedy)
     if undecided := _undecided_flaps(window, samples):
@@ -45,12 +46,13 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     if last_held is None:
         resolution = rules.nothing_examined(track.marks)
         return resolution._replace(remedy=resolution.remedy or "lengthen the window, or shorten 'tolerate'")
-    tolerated = sum(sample.answer is Answer.VIOLATED for sample in samples)
+    tolerated_count = sum(sample.answer is Answer.VIOLATED for sample in samples)
     caveats: tuple[str, ...] = (
-        (f"the condition failed in {tolerated} samples, within 'tolerate'",) if tolerated else ()
+        (f"the condition failed in {tolerated_count} samples, within 'tolerate'",) if tolerated_count else ()
     )
     if frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
         caveats += ("'tolerate' adds to the time that 'progress' waits for a rise",)
+    # A neutral result that did not merely come too early means that no target was running.
     if without_targets := sum(sample.finding.neutral and not sample.finding.early for sample in samples):
         caveats += (f"there was no node to check in {without_targets} of {len(samples)} samples",)
     return Resolution(
@@ -64,13 +66,14 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
 
 
 def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
-    """Return unknown if consecutive flaps were each too short for a result, and together long enough.
+    """Return unknown if a series of flaps gave no result for long enough to hide a violation.
 
-    A flap is one active period of a flapping fault. An ``early`` finding came too soon for a result. Return
-    None if the fault does not flap, or if results were frequent enough.
+    A flap is one active period of a flapping fault. It has no result if all its findings came too ``early``.
+    Return None if the fault does not flap, or if results were frequent enough.
     """
     frame, undecided_s = window.frame, 0.0
-    for opens, closes in frame.spans if len(frame.spans) > 1 else ():
+    flaps = frame.spans if len(frame.spans) > 1 else ()
+    for opens, closes in flaps:
         inside = [sample.finding for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
         if any(not finding.early for finding in inside):
             undecided_s = 0.0
@@ -118,8 +121,13 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
 
 
 def _failures_across_flaps(window: Window, samples: Sequence[SampleResult]) -> Iterator[SampleResult]:
-    """Yield the failures that go on from flap to flap for longer than tolerated, unless they end between."""
+    """Yield a gap for each failure that spans several flaps and, in total, exceeds ``tolerate``.
+
+    The condition is not checked between the flaps, so the failure may have ended there. That makes it unknown
+    rather than a violation.
+    """
     frame = window.frame
+    # Only the window of a flapping fault has several spans.
     decided = [sample for sample in samples if not sample.finding.neutral] if len(frame.spans) > 1 else []
     for interruption in rules.runs(decided, _fails):
         first, last = interruption[0].t, interruption[-1].t
@@ -160,6 +168,7 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     last, frame = track.last, window.frame
     if last is None:
         return window.incomplete() if frame.cut_short else rules.nothing_examined(())
+    # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
     if last.answer is Answer.VIOLATED and track.awaits_witness and not frame.ran_to_plan:

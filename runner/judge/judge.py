@@ -110,6 +110,7 @@ def judge(
     history.memory.random_facts = random_facts(scenario)
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(index, unreported_s)
+    # Replay the journal once, and a second time if the first replay showed the block intervals too late.
     for _ in range(2):
         cases = [
             case
@@ -133,6 +134,7 @@ def judge(
             break
         history = History(index, required_facts(scenario), groups=declarations(scenario.network))
         history.memory.random_facts = random_facts(scenario)
+        # These are set only for the second replay, so they also end the loop above.
         history.memory.hindsight, history.memory.possible_gaps_s = late_intervals, possible_gaps_s
     review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
@@ -207,15 +209,21 @@ def _cases(
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
     def ramp_window(frame: Frame) -> Window | None:
-        """Return a window for the conditions that would skip no ramp by themselves."""
-        wider = [
+        """Return a window over the whole of a staggered fault, for the conditions that can cover all of it.
+
+        A list of conditions skips the fault's gradual onset and heal (its ramps) if any one of them must.
+        Only a frame that skips the ramps has caveats. Return None if no condition covers them.
+        """
+        parts_with_frames = [
             (part, part_frame)
             for part in conjuncts(expectation.that)
             for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling)
             if part_frame.occurrence == frame.occurrence and not part_frame.caveats
         ]
-        parts = All(tuple(part for part, _ in wider))
-        return Window(replace(expectation, that=parts), wider[0][1]) if wider else None
+        parts = All(tuple(part for part, _ in parts_with_frames))
+        return (
+            Window(replace(expectation, that=parts), parts_with_frames[0][1]) if parts_with_frames else None
+        )
 
     cases = []
     for frame in frames:
@@ -241,7 +249,13 @@ def view_of(
     reopened: float | None = None,
     occurrence: str = "",
 ) -> View:
-    """Build a predicate's view of the history at one snapshot. ``occurrence`` names the judged fault."""
+    """Build a predicate's view of the history at the snapshot ``now``. Times are on the run clock.
+
+    The window opened at ``since``, and its fault (``occurrence``) began at ``begun``. In a ``during`` window,
+    ``counted`` and ``onset`` are when the fault first and last took effect, and ``reopened`` is when the
+    current flap's span opened. Log lines and crashes count up to ``until``. ``missing`` is the fraction of
+    the window in which gaps are excused.
+    """
     return View(
         now,
         history.memory,
@@ -289,6 +303,7 @@ def _replay(
         )
 
     def close(window: Window, t: float) -> None:
+        """Finish a window that has ended before ``t``; a second time if its forbidden events count longer."""
         while history.snapshot is not None and (until := window.closing_time(t)) is not None:
             window.finish(view(window, history.snapshot, until))
 
@@ -334,6 +349,8 @@ def _verdict(
     """Resolve one case, allowing for host stalls and unverified faults, and build its verdict."""
     window = case.window
     result = stalls.review(resolve(window), window, case.extended)
+    # Some conditions were also checked during the onset and heal of a staggered fault. The worse result
+    # counts; it has the lower ``SEVERITY`` rank.
     if case.ramps:
         in_ramps = stalls.review(resolve(case.ramps), case.ramps, None)
         if SEVERITY[in_ramps.answer] < SEVERITY[result.answer]:
@@ -351,6 +368,7 @@ def _verdict(
     stages: dict[str, float | None] = {}
     if case.stages:
         stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
+    # The reported end of an ``after`` window is its deadline.
     end = frame.limit if window.phase == "after" else frame.closes
     recovered_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
     return ExpectationVerdict(

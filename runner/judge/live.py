@@ -177,6 +177,7 @@ class LiveJudge:
         if self.history.snapshot is None:
             return SteadyStatus(False, reason="nothing was observed yet")
         expectations = [expectation for expectation in self._scenario.expect if expectation.phase == "before"]
+        # Without ``before`` expectations, it is enough that all nodes respond.
         if not expectations:
             status = self._all_respond()
             is_overdue = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
@@ -190,20 +191,21 @@ class LiveJudge:
         pending_reasons = []
         for expectation in expectations:
             streak = self._before[expectation.name]
-            within, hold = within_and_hold(expectation, self._units, self.history.hold_s())
+            within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
             sampled_at = self.history.snapshot.t
-            if streak.since is not None and sampled_at - streak.since >= hold - SLACK_S:
+            if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S:
                 continue
-            limit = (self.history.first_sample or now) + within
-            if now > limit and (streak.since is None or streak.since > limit):
+            deadline = (self.history.first_sample or now) + within_s
+            # The expectation fails if its streak of passes had not begun by the deadline.
+            if now > deadline and (streak.since is None or streak.since > deadline):
                 return SteadyStatus(
-                    False, True, f"{expectation.name}: not met within {within:g} s: {streak.last.reason}"
+                    False, True, f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}"
                 )
             if streak.since is None:
                 pending_reasons.append(streak.last.reason)
             else:
                 pending_reasons.append(
-                    f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold:g} s"
+                    f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
                 )
         if pending_reasons:
             return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
@@ -218,6 +220,7 @@ class LiveJudge:
         if now > (self.history.first_sample or now) + allowance_s:
             return None
         memory = self.history.memory
+        # ``paces`` holds each fact's estimator of the time between its rises.
         unlearned = [
             fact
             for fact in facts_needing_interval(self._scenario)
@@ -250,7 +253,10 @@ class LiveJudge:
         counted: float | None = None,
         occurrence: str = "",
     ) -> Finding:
-        """Evaluate an expression on the latest sample, in a window that opened at ``since`` (run clock)."""
+        """Evaluate an expression on the latest sample, in a window that opened at ``since`` (run clock).
+
+        ``begun`` is when the fault ``occurrence`` began. In ``during``, ``counted`` is when it took effect.
+        """
         now = self.history.snapshot
         if now is None:
             return NOTHING_SEEN
@@ -309,7 +315,10 @@ class LiveJudge:
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, begun: float
     ) -> LiveRecovery:
-        """Return the tracker of a recovery window; a new one if its opening time has moved."""
+        """Return the tracker of an ``after`` window; a new one if there is none or its opening has moved.
+
+        ``opens`` is the end of the fault ``occurrence``, and ``begun`` its start.
+        """
         existing = self._recoveries.get((expectation.name, occurrence))
         if existing and abs(existing.opens - opens) <= LATER_S:
             return existing
@@ -356,9 +365,12 @@ class LiveJudge:
         """
         now, memory = self.history.snapshot, self.history.memory
         phases = {expectation.phase for expectation in self._scenario.expect}
+        # Without ``always``, only a ``during`` expectation waits, and only for an extended grace that is
+        # still in use.
         if now is None or "always" not in phases:
             grace_ends = (spans[-1][1] for spans in memory.slow_starts.values())
             return now is not None and "during" in phases and any(until >= now.t for until in grace_ends)
+        # Under ``always``, check each node that was ever down. ``spans`` holds its (start, end) downtimes.
         for name, spans in memory.down.items():
             node, resumed_at = now.nodes.get(name), spans[-1][1] if spans else None
             if node is None:

@@ -35,7 +35,11 @@ class CheckStatus:
 
 
 def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
-    """Judge the scenario's only expectation. It does not hold while any fault is unverified."""
+    """Judge the scenario's only expectation. It does not hold while any fault is unverified.
+
+    ``remaining_s`` counts down to the time by which the window's last observations have arrived, and is
+    negative afterwards.
+    """
     index, _ = index_of(journal)  # first, so that the verdict has seen at least as much of the journal
     (result,) = judge(scenario, journal).expectations
     expectation = as_checked(scenario.expect[0], index)
@@ -47,8 +51,9 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
     # An unknown result stays provisional for longer, because late evidence may still decide it.
     is_final = remaining_s <= (-allowance_s if result.verdict == "unknown" else 0)
-    is_current = max(index.samples[-1:], default=called_at) >= called_at + frame.hold_s
-    has_recovered = is_current and (result.phase, result.verdict) == ("after", "held")
+    # A recovery counts only once the samples cover a whole hold after the call.
+    has_watched_hold = max(index.samples[-1:], default=called_at) >= called_at + frame.hold_s
+    has_recovered = has_watched_hold and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)
 
 

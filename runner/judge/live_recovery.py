@@ -21,7 +21,11 @@ class LiveRecovery:
     """
 
     def __init__(self, expectation: Expectation, times: WindowTimes, begun: float, late_s: float) -> None:
-        """``late_s`` extends the window, for an end of the fault that is verified later than it is known."""
+        """Start tracking the recovery window ``times`` of a fault that began at ``begun``.
+
+        ``late_s`` extends the deadline and the window, because the final verdict may date the fault's end
+        later than the live run does.
+        """
         self.expectation, self.opens, self.begun = expectation, times.opens, begun
         self.closes = times.closes or times.opens
         self.hold = Hold(times.hold_s - SLACK_S, times.limit + late_s)

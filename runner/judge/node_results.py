@@ -34,6 +34,7 @@ class NodeResults:
             self._ends[-1] = t
             return
         self.first.setdefault(answer, reason)
+        # A rate is unknown while it is being measured, so backdate a pass to the start of its measurement.
         start = t
         if measured_from is not None and answer is Answer.HELD and self._spans:
             pending_since, previous_answer = self._spans[-1]

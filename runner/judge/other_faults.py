@@ -23,7 +23,11 @@ class Disturbance(NamedTuple):
     end: float
 
     def explains(self, failed_from: float, failed_until: float) -> bool:
-        """Return whether a failure began with this disturbance, and ended as a restarted node may."""
+        """Return whether this disturbance can have caused a failure between the two times.
+
+        The failure must begin during the disturbance or shortly after it, and end within the start-up grace
+        of a restarted node.
+        """
         begins_here = self.start - EDGE_S <= failed_from <= self.end + 2 * RESOLUTION_S
         return begins_here and failed_until <= self.end + STARTUP_GRACE_S
 
@@ -48,16 +52,15 @@ def other_faults(
     opens: float,
     despite: Collection[str] = (),
 ) -> OtherFaults:
-    """Classify the occurrences for a window that follows those named in ``own_faults``.
+    """Describe how other faults bear on the recovery window of ``own_faults``, which opens at ``opens``.
 
-    Only a fault that begins after their end, or one named in ``despite``, excuses a relapse.
+    Faults that were over before the own faults ended are ignored. Of the others, only one that begins after
+    that end, or one named in ``despite``, excuses a relapse.
     """
     all_occurrences = list(occurrences)
     own = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
-    own_end = (
-        min(opens, max((occurrence.end for occurrence in own if occurrence.end is not None), default=opens))
-        - EDGE_S
-    )
+    planned_end = max((occurrence.end for occurrence in own if occurrence.end is not None), default=opens)
+    own_end = min(opens, planned_end) - EDGE_S
     others = [
         occurrence
         for occurrence in all_occurrences
@@ -104,7 +107,11 @@ def _excuses_from(occurrence: Occurrence, own_end: float, despite: Collection[st
 
 
 def _disturbances(occurrence: Occurrence, own_end: float) -> Iterator[Disturbance]:
-    """Yield each time from ``own_end`` on at which another fault starts again or brings nodes back."""
+    """Yield the periods in which another fault acts again, from the end of the window's own fault on.
+
+    These are its intervals that start from ``own_end`` on, and the instants at which it brings stopped nodes
+    back.
+    """
     for interval in occurrence.intervals:
         if interval.start >= own_end:
             yield Disturbance(occurrence.name, interval.start, interval.end or interval.start)
@@ -121,7 +128,9 @@ def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> I
     begun = min((occurrence.start for occurrence in own), default=inf)
     targets = {node for occurrence in own for node in occurrence.targets}
     for occurrence in others:
-        for interval in occurrence.intervals if occurrence.claims & STOPPING_CLAIMS else ():
+        if not occurrence.claims & STOPPING_CLAIMS:
+            continue
+        for interval in occurrence.intervals:
             nodes = set(occurrence.targets if interval.units is None else interval.units)
             if interval.start < begun or (interval.end is not None and interval.end < opens):
                 continue

@@ -65,6 +65,7 @@ class _Comparison:
         ``lists`` has the peers that each node reports, and ``near`` its observed neighbors.
         """
         stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
+        # Stop tracking a node without a peer list if it is stopped, or has had none for too long.
         for node in [tracked for tracked in self._live if tracked not in lists]:
             if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
                 del self._live[node]
@@ -76,6 +77,7 @@ class _Comparison:
             unreachable = {
                 peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
             }
+            # Open an interval for each peer that has just become stale.
             for peer in sorted(((listed - live) | unreachable) - self._open[node].keys()):
                 stale = StalePeer(
                     node=node,
@@ -87,6 +89,7 @@ class _Comparison:
                 )
                 self._open[node][peer] = stale
                 self._intervals.append(stale)
+            # Extend the open intervals, and close those whose peer is connected again or no longer listed.
             for peer, stale in list(self._open[node].items()):
                 stale["duration_s"] = t - stale["from_s"]
                 if peer in live or peer not in listed:
@@ -102,6 +105,7 @@ class _Comparison:
         """Summarize the mismatch periods, ignoring short ones that a stale peer list can explain."""
         shortest_s = max(RESOLUTION_S, 2 * poll_s)
         long_intervals = [interval for interval in self._intervals if interval["duration_s"] > shortest_s]
+        # A lost connection counts if the node dropped the peer from its list, or kept listing it for long.
         losses: defaultdict[str, list[StalePeer]] = defaultdict(list)
         for interval in self._intervals:
             if interval["lost"] and (interval["outcome"] == "dropped" or interval["duration_s"] > shortest_s):
@@ -120,6 +124,7 @@ class _Comparison:
 
 def _is_cut(now: Snapshot, a: str, b: str) -> bool:
     """Return whether the observed reachability between two nodes is cut in either direction."""
+    # ``reach`` holds the groups of nodes (blocks), and the pairs of block numbers that are cut.
     if now.reach is None or not now.reach[1]:
         return False
     i, j = (next((k for k, block in enumerate(now.reach[0]) if node in block), -1) for node in (a, b))

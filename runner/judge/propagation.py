@@ -61,6 +61,7 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
         for node, losses in logs.losses.items()
         if any(loss.pattern in (None, pattern) for loss in losses)
     }
+    # Use only the nodes whose logs were read without losses, up to the time that all these logs cover.
     nodes = [node for node in members if node in logs.read_until and node not in lossy]
     end = min([index.closed, *(logs.read_until[node] for node in nodes)])
     faults = [
@@ -69,8 +70,10 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
         for interval in occurrence.intervals
     ]
     messages = []
+    # Skip the last messages, which had less than ``latency_s`` to arrive.
     for message in logs.arrivals[pattern].between(index.start, end - latency_s):
         _, t = message.first_sighting()
+        # A node must receive a message only if it was up for the whole latency after the first sighting.
         running = [
             node
             for node in nodes
@@ -81,13 +84,8 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
         ]
         fault_ends = [stop for start, stop in faults if start <= t]
         if running:
-            messages.append(
-                (
-                    message,
-                    "before" if not fault_ends else "during" if max(fault_ends) > t else "after",
-                    running,
-                )
-            )
+            phase = "before" if not fault_ends else "during" if max(fault_ends) > t else "after"
+            messages.append((message, phase, running))
     return Spread(messages, end, sorted(set(members) - set(nodes)))
 
 
@@ -119,11 +117,13 @@ def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
     """Summarize one phase, given the sorted delivery delays of each of its messages."""
 
     def reach_s(percent: int) -> float | None:
+        """Return the median time for a message to reach ``percent`` of its receivers; None if infinite."""
         middle = median_high(delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
         return None if middle == inf else middle
 
     expected = sum(map(len, messages))
     arrived = sorted(delay for delays in messages for delay in delays if delay < inf)
+    # The curve has the delivered fraction by delay, at evenly spaced numbers of deliveries.
     counts = sorted({ceil(len(arrived) * i / CURVE_POINTS) for i in range(CURVE_POINTS + 1)} - {0})
     return {
         "messages": len(messages),

@@ -13,7 +13,11 @@ from runner.scenario.model import Is, Named, That
 
 
 def covers_ramps(expression: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
-    """Return whether the fault rolls or stops nodes, and no sampled condition may require its full effect."""
+    """Return whether a ``during`` window also covers the gradual onset and heal of a staggered fault.
+
+    It does if the fault is a rolling one (``rolls``) or stops nodes, and no condition that is checked at
+    every sample may require the fault's full effect.
+    """
     if not (rolls or _stops_nodes(occurrence)):
         return False
     sampled = (part for part in conjuncts(expression) if not is_cumulative(part))
@@ -28,6 +32,7 @@ def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Se
     """Return whether a condition might only be met once all parts of the fault are active."""
     if isinstance(expression, Named):
         return expression.predicate.describes_fault
+    # Negations, and bounds on the graph, may describe the fault itself.
     if (
         not isinstance(expression, Is)
         or expression.bound.negated
@@ -42,7 +47,11 @@ def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Se
 
 
 def ramp_caveats(occurrence: Occurrence, span: Span, common: Span) -> tuple[str, ...]:
-    """Describe a window that covers only the period ``common``, in which all parts are active."""
+    """Return a caveat for a window that skips the gradual onset and heal of a staggered fault.
+
+    The fault lasts for ``span``, but the window covers only ``common``, in which all its parts are active. A
+    negligible difference gives no caveat.
+    """
     skipped_s = (span[1] - span[0]) - (common[1] - common[0])
     text = (
         f"some conditions were checked only while all of '{occurrence.name}' was active, "

@@ -35,12 +35,16 @@ _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 
 
 def stage_windows(window: Window) -> dict[str, Window]:
-    """Create one window per recovery stage for an ``after`` window."""
+    """Create one window per recovery stage for an ``after`` window.
+
+    A stage has no deadline within the window, and needs only a short hold.
+    """
     frame = replace(window.frame, hold_s=STAYS_S, limit=window.end)
     stages = {}
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
         stages[stage] = Window(expectation, frame, timing_only=True)
+        # If the expectation has the same predicate, reuse its results instead of evaluating it again.
         same_tracks = (
             track
             for track in window.members
@@ -92,8 +96,10 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
 
 def _invariant_verdict(node_results: NodeResults, result: Resolution) -> NodeVerdict:
     """Return a node's verdict in a window other than ``after``. A single violation decides it."""
+    # ``first`` and ``last`` map each result that occurred to its first and its latest reason.
     if Answer.VIOLATED in node_results.first:
         return NodeVerdict("violated", node_results.first[Answer.VIOLATED])
+    # A gap counts only if it left the whole window unknown, or if the node never passed.
     if Answer.UNKNOWN in node_results.first and (
         result.answer is Answer.UNKNOWN or Answer.HELD not in node_results.last
     ):
@@ -104,11 +110,16 @@ def _invariant_verdict(node_results: NodeResults, result: Resolution) -> NodeVer
 def _recovery_verdict(
     window: Window, node: str, node_results: NodeResults, result: Resolution
 ) -> NodeVerdict:
-    """Find when a node recovered, by the same definition as for the whole expectation."""
+    """Return a node's verdict and recovery time in an ``after`` window whose overall result is ``result``.
+
+    The node's own results are replayed through the same definition of a recovery as for the whole
+    expectation.
+    """
     frame, hold = window.frame, window.frame.new_hold()
     periods = _known_periods(node_results, frame.sample_s)
     for previous, (start, end, answer) in zip([None, *periods], periods, strict=False):
-        # Two adjacent periods with the same result have a long gap between them, which may break the hold.
+        # Two adjacent periods with the same result (``previous[2]``) have a long gap between them. It breaks
+        # the hold, unless the window recovered and ``missing`` allows gaps.
         if previous and previous[2] is answer and not (result.start and window.expectation.missing):
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
@@ -118,6 +129,7 @@ def _recovery_verdict(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.members
     )
+    # An incomplete hold is enough for a node if the window as a whole recovered (``result.start``).
     if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):
         return NodeVerdict("held", node_results.last[Answer.HELD], hold.start - frame.opens)
     has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
@@ -128,7 +140,11 @@ def _recovery_verdict(
 
 
 def _node_result(finding: Finding, node: str) -> Answer:
-    """Return a node's part in a violation; all nodes share one that lists none."""
+    """Return one node's result in a finding.
+
+    A violation that lists nodes gives each its own result, and unknown to the others. Any other finding
+    applies to all nodes alike.
+    """
     if finding.answer is not Answer.VIOLATED or not finding.nodes:
         return finding.answer
     return finding.nodes[node][0] if node in finding.nodes else Answer.UNKNOWN

@@ -54,9 +54,10 @@ def unknown(reason: str, remedy: str) -> Resolution:
 
 
 def append(marks: list[SampleResult], t: float, found: Finding) -> None:
-    """Add a sample result, backdating it if a node has been unresponsive for longer than tolerated.
+    """Append the result ``found`` at ``t`` to the sample results (``marks``), without its per-node details.
 
-    The result then applies from the time at which the node stopped responding.
+    If the result is due to a node that has been silent for too long, it also replaces the gaps since the node
+    stopped responding (``silent_since``).
     """
     if found.nodes:
         found = found._replace(nodes={})
@@ -86,21 +87,23 @@ def without_excused_gaps(
     counted: list[SampleResult] = []
     gaps_s = 0.0
     for opens, closes in spans:
-        previous = opens
-        gap: list[SampleResult] = []
+        last_known_at = opens
+        gap_samples: list[SampleResult] = []
+        # The final None stands for the end of the span, so that a gap up to there is measured too.
         for sample in [
             *(candidate for candidate in marks if opens - EPSILON <= candidate.t <= closes + EPSILON),
             None,
         ]:
             if sample and sample.is_gap:
-                gap.append(sample)
+                gap_samples.append(sample)
                 continue
             t = sample.t if sample else closes
-            if exceeds_resolution(t - previous, sample_s):
-                gaps_s += t - previous - sample_s
-                counted += gap or [_unsampled(previous, t)]
+            if exceeds_resolution(t - last_known_at, sample_s):
+                gaps_s += t - last_known_at - sample_s
+                counted += gap_samples or [_unsampled(last_known_at, t)]
             counted += [sample] if sample else []
-            previous, gap = t, []
+            last_known_at, gap_samples = t, []
+    # ``missing`` is a fraction of the total time in the spans.
     if gaps_s <= missing * sum(closes - opens for opens, closes in spans) + EPSILON:
         return [sample for sample in counted if not sample.is_gap]
     return counted

@@ -31,7 +31,10 @@ class WatchedCondition:
     held: bool = False
 
     def feed(self, view: View) -> None:
-        """Evaluate the stop condition on one sample of the network."""
+        """Evaluate the stop condition on one sample, and count the result as known or unknown.
+
+        A sample without any running target (neutral, but not ``early``) is not counted.
+        """
         finding = evaluate(self.that, view)
         self.held = finding.answer is Answer.HELD
         if finding.answer is not Answer.UNKNOWN:

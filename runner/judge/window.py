@@ -79,8 +79,12 @@ class Track:
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
-        """Evaluate the expression and record the result."""
+        """Evaluate the expression on a sample, record the result and return it.
+
+        A cumulative expression keeps only its last result and the time of its first violation.
+        """
         source = self.source
+        # Reuse the result of an identical track that has already been evaluated on this sample.
         if source and source.last and source.marks[-1].t == view.now.t:
             self.last = source.last
         else:
@@ -165,8 +169,9 @@ class Window:
             return True
         if t <= self.end + EPSILON:
             return self.frame.covers(t)
-        extended = any(self._outlasts(hold, t) for _, hold in self._member_holds)
-        return extended or self._awaits_late_recovery(t) or not (self.finished or self.is_over(t))
+        # After the window's end, samples are needed only for a recovery that is undecided or late.
+        member_is_undecided = any(self._outlasts(hold, t) for _, hold in self._member_holds)
+        return member_is_undecided or self._awaits_late_recovery(t) or not (self.finished or self.is_over(t))
 
     def _is_at_edge(self, t: float) -> bool:
         """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
@@ -181,6 +186,7 @@ class Window:
     def feed(self, view: View) -> None:
         """Evaluate the expectation on a sample that this window wants."""
         t = view.now.t
+        # Just outside the sampled spans, only the conditions that forbid events are checked.
         if self._is_at_edge(t):
             for track in self._at_edges:
                 if track.needs_sample(view):
@@ -192,6 +198,7 @@ class Window:
             self._feed_tracks(view)
         elif self._awaits_late_recovery(t):
             _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
+        # Each condition of a list has its own hold, which may be undecided after the window has closed.
         for track, hold in self._member_holds:
             if not (is_open or self._outlasts(hold, t)):
                 continue
@@ -203,7 +210,8 @@ class Window:
         t = view.now.t
         if not view.now.is_blind:
             self.last_snapshot = view.now
-        # For the caveats of a window without a deadline, note the extended start-up graces in use.
+        # For the caveats of a window without a deadline, note how long each extended start-up grace has
+        # lasted. ``spans[-1]`` is the (start, end) of a node's latest one.
         for node, spans in () if view.has_deadline else view.memory.slow_starts.items():
             if spans[-1][1] >= t:
                 self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - spans[-1][0])
@@ -226,6 +234,7 @@ class Window:
             _feed_known(self.late_hold, t, finding)
         if is_recovery and self.frame.others.overlap:
             self._follow_failing_nodes(view, finding)
+        # At the first sample after the deadline, keep the failures of the sample before it.
         if is_recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
             failing = (item for item in self.nodes.items() if item[1].answer is Answer.VIOLATED)
             self.failing_at_deadline = {node: results.reason for node, results in failing}
@@ -246,6 +255,7 @@ class Window:
     def finish(self, view: View) -> None:
         """Close the window: count events since its last sample, and decide checks that were still waiting."""
         closing = replace(view, last=not self.frame.cut_short)
+        # The second call closes the conditions whose forbidden events count beyond the window's last sample.
         if self.finished:
             tracks, self._at_edges = self._at_edges, []
         else:
@@ -254,6 +264,8 @@ class Window:
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
         for track in tracks:
+            # A window in which nothing was observed gets no final result, unless a violation was already
+            # seen.
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(closing))
 
@@ -279,6 +291,8 @@ class Window:
                     self._record_nodes(view.now.t, finding)
                 elif finding.early and track.last.answer is Answer.HELD:
                     track.withdrawn = finding
+        # If the conjunction's last result came too early, recompute it from the final results of its
+        # conditions.
         if len(self._sampled) > 1 and self.joint.marks and self.joint.marks[-1].finding.early:
             finding = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
             self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, finding)
@@ -288,6 +302,7 @@ class Window:
         if track.last is None or track.last.answer is not Answer.VIOLATED:
             until = min(view.until, self.frame.closes)
             finding = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
+            # A failure that is only due to a silent node is not an event.
             if finding.answer is Answer.VIOLATED and finding.silent_since is None:
                 track.last = finding
                 rules.append(track.marks, max(until, view.now.t), finding)
@@ -296,20 +311,27 @@ class Window:
     def _note_unseen_nodes(self, view: View) -> None:
         """Record the nodes that had to recover, but that another fault kept from ever complying."""
         stopped = self.frame.others.stopped
-        for node in stopped & required_nodes(self.expectation.that, view) if stopped else ():
+        if not stopped:
+            return
+        for node in stopped & required_nodes(self.expectation.that, view):
             if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
                 self.stopped_unrecovered.setdefault(node, -inf)
 
     def _record_nodes(self, t: float, finding: Finding) -> None:
         """Add each node's result in a finding to its record, unless the window only times a stage."""
-        for node, (answer, reason) in () if self._timing_only else finding.nodes.items():
+        if self._timing_only:
+            return
+        for node, (answer, reason) in finding.nodes.items():
             results = self.nodes.get(node)
             if results is None:
                 results = self.nodes[node] = NodeResults()
             results.feed(t, answer, reason, finding.measured_from)
 
     def unchecked_nodes(self) -> list[str]:
-        """Return the nodes with only unknown results. A cumulative member cannot vouch for sampled ones."""
+        """Return the nodes that have only unknown results in this window.
+
+        A node stays listed if its only known result came from a cumulative condition when the window closed.
+        """
         unchecked = (node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN})
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
@@ -340,6 +362,7 @@ def _per_node(finding: Finding, view: View, undecided: tuple[str, ...]) -> Findi
 
     An unknown result that names no node goes to the nodes in ``undecided``.
     """
+    # Leave a result unchanged if it is already per node, is about the whole run, or has no running target.
     if finding.per_node or finding.overall or (finding.neutral and not finding.early):
         return finding
     nodes = finding.nodes or (undecided if finding.answer is Answer.UNKNOWN else view.running())

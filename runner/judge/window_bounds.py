@@ -116,30 +116,39 @@ def _check_frames(
     within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
 
     def deadline(fault_name: str, begun: float, opens: float, origin: str) -> Frame:
+        """Return a recovery window whose deadline counts from ``opens``, the event named ``origin``.
+
+        The window is watched as if it had opened at the call, if that came later.
+        """
         watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
         spans = ((opens, watched.spans[0][1]),)
         others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
         return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
+    # A check that refers to no fault counts from the call.
     if not expectation.of:
         yield deadline("", called_at, called_at, CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
     heals = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
-    since = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
+    # ``within`` counts from the call, or else from the last heal before the call.
+    counts_from = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if frame.why_unknown:
             yield frame
         elif expectation.phase == "after":
             origin = CALL if from_call else f"the end of {frame.occurrence}"
-            yield deadline(frame.occurrence, frame.begun, max(since, frame.opens), origin)
+            yield deadline(frame.occurrence, frame.begun, max(counts_from, frame.opens), origin)
         else:
-            start = max(since, frame.onsets[0])
+            start = max(counts_from, frame.onsets[0])
             yield _clipped(frame, start + within_s, max(called_at, start) + within_s + hold_s)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
-    """Return whether a check names no deadline. Older journals show that only by the default value."""
+    """Return whether a check's deadline counts from its call, because the client gave no ``within``.
+
+    Older journals have no ``origin``, and show that only by the default value of ``within_s``.
+    """
     return origin == "call" if origin else within_s == CHECK_WITHIN_S
 
 
@@ -198,13 +207,14 @@ def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
 
 
 def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, float]) -> Frame:
-    """Return the window that ends at the steady state, and covers the hold before it."""
+    """Return the ``before`` window: the hold period that ends at the steady state (``index.begun``)."""
     if index.begun is None:
         return _not_steady("faults", index)
     hold_s = float(index.learnt.get("hold_s") or HOLD_S)
     opens = window_times(expectation, units, index.begun, None, hold_s).opens
-    if earlier := [t for t in index.samples if t <= index.begun + 1e-3]:
-        opens = max(min(opens, earlier[-1]), earlier[0])  # a hold shorter than a sample has the last one
+    if sample_times := [t for t in index.samples if t <= index.begun + 1e-3]:
+        # Include at least the last sample, even if the hold is shorter, but do not open before the first.
+        opens = max(min(opens, sample_times[-1]), sample_times[0])
     # The sample that completed the steady state counts; those after it belong to the faults.
     closes = index.begun + 1e-3
     return Frame("faults", opens, opens, closes, closes - opens, opens, ((opens - 1e-3, closes),))
@@ -222,6 +232,7 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
     """Return the time by which a fault was removed and its targets ran again; None if never."""
     if proof.occurrence.permanent or not proof.intervals or proof.occurrence.end is None:
         return None
+    # The run was stopped before the fault's planned end.
     if index.closed < proof.occurrence.end and proof.ended_by != "plan":
         return None
     if "activity" in proof.occurrence.claims and all(interval.healed is None for interval in proof.intervals):
@@ -236,20 +247,23 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
     last_end = max(
         (interval.end for interval in finished if interval.end is not None), default=proof.occurrence.end
     )
-    claims = proof.occurrence.claims & {"activity", "down", "paused", "restarted", "started", "version"}
+    # These effects are over only when the nodes run again or the activity finishes, so await their heals.
+    awaited = proof.occurrence.claims & {"activity", "down", "paused", "restarted", "started", "version"}
     healed_times = [
         result.healed_at
         for interval in finished
         if interval.end == last_end
         for claim, result in interval.measured
-        if claim in claims
+        if claim in awaited
     ]
     targets = proof.occurrence.targets
     if targets and not any(index.line.status(last_end + TOLERANCE_S, node) == "running" for node in targets):
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
     applied_times = [
-        interval.effective for interval in proof.intervals if interval not in finished and "version" in claims
+        interval.effective
+        for interval in proof.intervals
+        if interval not in finished and "version" in awaited
     ]
     return max([removed_at, *(t for t in (*healed_times, *applied_times) if t is not None)])
 
@@ -282,7 +296,11 @@ def _after(
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
-    """Return when the last fault was removed. Its nodes run again only when the window opens."""
+    """Return when the last of these faults was removed, but no later than the window ``opens``.
+
+    A window opens only when the fault's nodes run again, which can be later. An instantaneous fault has no
+    removal, so it gives ``opens``.
+    """
     last = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
     has_duration = all(
         interval.end is not None and interval.end > interval.start for interval in last.intervals
@@ -302,19 +320,21 @@ def _during(
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active = _active_periods(index, proof)
-    span = min(start for start, _ in active), max(end for _, end in active)
-    common = max(start for start, _ in active), min(end for _, end in active)
+    whole_fault = min(start for start, _ in active), max(end for _, end in active)
+    all_parts_active = max(start for start, _ in active), min(end for _, end in active)
     caveats: tuple[str, ...] = ()
+    # Several periods that are not flaps are the parts of a staggered fault.
     if not occurrence.flaps and len(active) > 1:
         bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
-        skips_ramps = common[0] < common[1] and not covers_ramps(
+        skips_ramps = all_parts_active[0] < all_parts_active[1] and not covers_ramps(
             expectation.that, occurrence, bystanders, rolls=rolls
         )
-        active = [common if skips_ramps else span]
-        caveats = ramp_caveats(occurrence, span, common) if skips_ramps else ()
+        active = [all_parts_active if skips_ramps else whole_fault]
+        caveats = ramp_caveats(occurrence, whole_fault, all_parts_active) if skips_ramps else ()
     spans, onsets = [], []
     for start, end in active:
         span_start, span_end = window_times(expectation, units, start, end).opens, end
+        # Leave out the edges, where a sample may show the state without the fault, if enough time remains.
         if span_end - span_start > 3 * EDGE_S:
             span_start, span_end = span_start + EDGE_S, span_end - EDGE_S
         if span_end > span_start:
@@ -325,23 +345,30 @@ def _during(
     opens, closes = spans[0][0], spans[-1][1]
     events_from = window_times(expectation, units, onsets[0], None).opens
     if events_from == onsets[0]:  # Without a grace period, events count from the command.
-        events_from = min(span[0], *(interval.commanded or interval.start for interval in proof.intervals))
+        events_from = min(
+            whole_fault[0], *(interval.commanded or interval.start for interval in proof.intervals)
+        )
     frame = Frame(
         occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
     )
-    return replace(frame, claimed=(events_from, max(closes, span[1] - EVENT_DATING_S)), caveats=caveats)
+    # Forbidden events count for longer than the samples (``claimed``): until just before the last heal.
+    return replace(
+        frame, claimed=(events_from, max(closes, whole_fault[1] - EVENT_DATING_S)), caveats=caveats
+    )
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     """Return the periods in which the fault occurrence, or one of its staggered parts, is active."""
 
     def heals_at(end: float | None) -> float:
+        """Return when the removal of a fault with the planned ``end`` began, or else when the run stopped."""
         if end is None or end >= index.closed:
             return index.healing if end is None else index.closed
         change = index.line.near(end)
         return change.at if change else end
 
     occurrence = proof.occurrence
+    # Whether the fault combines instantaneous events with lasting effects.
     has_instants = any(interval.start == interval.end for interval in proof.intervals) and bool(
         occurrence.claims - instantaneous_claims()
     )
@@ -350,6 +377,7 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         change = index.line.near(occurrence.start)
         return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
     return [
+        # Use the best known start: measured, else commanded, else planned.
         (interval.effective or interval.commanded or interval.start, heals_at(interval.end))
         for interval in proof.intervals
     ]

@@ -22,21 +22,27 @@ def resolve(window: Window) -> Resolution:
         return unknown(frame.why_unknown, frame.remedy)
     resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
-    members = results[-len(window.members) :]
+    # The result of the conjunction, if there is one, precedes those of the single conditions.
+    member_results = results[-len(window.members) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.members if track.error]
     resolution = worst([*errors, *results])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
+    # Give the reasons of all conditions that share the window's result.
     if window.phase != "after" and resolution.answer is not Answer.UNKNOWN:
         reasons = dict.fromkeys(
-            part.reason for part in members if part.answer is resolution.answer and part.reason
+            part.reason for part in member_results if part.answer is resolution.answer and part.reason
         )
         resolution = resolution._replace(reason="; ".join(reasons) or resolution.reason)
-    sampled = [samples(window.joint.marks)] if window.joint.marks else []
-    with_caveats = results if window.phase == "after" else members
-    caveats = [*(text for part in with_caveats for text in part.caveats), *(frame.caveats if sampled else ())]
+    sample_coverage = [samples(window.joint.marks)] if window.joint.marks else []
+    with_caveats = results if window.phase == "after" else member_results
+    caveats = [
+        *(text for part in with_caveats for text in part.caveats),
+        *(frame.caveats if sample_coverage else ()),
+    ]
     unchecked = window.unchecked_nodes()
+    # A pass without any result for some node is unknown if the window began with a gap, else it has a caveat.
     if unchecked and resolution.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
         if not window.expectation.missing and _starts_with_gap(window):
@@ -58,9 +64,11 @@ def resolve(window: Window) -> Resolution:
             f"{max(window.slow_starts.values()):.0f} s after a start"
         )
     return resolution._replace(
-        coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
+        coverage=tuple(
+            dict.fromkeys([*(item for part in member_results for item in part.coverage), *sample_coverage])
+        ),
         caveats=tuple(dict.fromkeys(caveats)),
-        causes=causes_of(window, members) if resolution.answer is Answer.VIOLATED else (),
+        causes=causes_of(window, member_results) if resolution.answer is Answer.VIOLATED else (),
     )
 
 
@@ -71,7 +79,10 @@ def _still_starting(window: Window) -> list[str]:
 
 
 def _starts_with_gap(window: Window) -> bool:
-    """Return whether the first result needed a node that was unknown, which a ``share`` may not."""
+    """Return whether any condition's first sample result is a gap.
+
+    It is not if the condition has a ``share`` of nodes that was met without the unobserved ones.
+    """
     return any(sample.is_gap for track in window.tracks() for sample in track.marks[:1])
 
 

@@ -49,6 +49,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     (losses, is_certain), duplicated = confirmed_losses(load), duplicates(load)
     anomalies = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
     phases = _tally_phases(load, index)
+    # The numbers of lost and of duplicated writes are None if none was found but some may have been missed.
     return WorkloadVerdict(
         load.about,
         sum(stream.sent for stream in streams),
@@ -72,7 +73,11 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
 
 
 def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
-    """Return the missing writes, and whether the read-back was trustworthy and complete."""
+    """Return the missing writes, and whether the read-back was trustworthy and complete.
+
+    It is trustworthy if the lookup passed its self-tests (``controls``): it found written keys, and no key
+    that was never sent.
+    """
     controls = load.controls["find"]
     if not controls.finds_written:  # a lookup that never works proves no loss
         return MissingWrites(), False
@@ -96,10 +101,12 @@ def _outage(
     warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
     if joined is not None:
         warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))
+    # An outage is a run of zero bytes: slots without an acknowledgement in any stream.
     outages = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
     start, end = max(
         (outage.span() for outage in outages), key=lambda span: span[1] - span[0], default=(0, 0)
     )
+    # Ignore an outage that is brief, or that spans only a few request intervals.
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
     return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)
@@ -114,6 +121,7 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
             for occurrence in index.occurrences.values()
         )
     ]
+    # From the end of the warm-up (``ready``) on, the edges pair up into the periods between the faults.
     edges = [load.ready or load.at, *(edge for span in faults for edge in span), end]
     fault_free = [*zip(edges[::2], edges[1::2], strict=True)]
     phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}

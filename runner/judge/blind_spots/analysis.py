@@ -78,6 +78,7 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
         # A read-back event adds half a unit for each request stream in which it found keys.
         elif event["event"] in ("found", "read"):
             size += len(event.get("of") or event.get("there") or ()) / 2
+        # A network with very many nodes is rejected at the header, before its samples are read.
         if max(size, nodes * MIN_REPLAYS) > limit:
             raise OverBudgetError
         if event["event"] == "end":
@@ -128,30 +129,32 @@ class Analysis:
         Return one entry for each period, or one for the whole run if all periods are alike.
         """
         attempts = [attempt for attempt in self._attempts(defect) if attempt.outcome.result != "impossible"]
-        failed = [attempt for attempt in attempts if attempt.outcome.result != "caught"]
-        if attempts and not failed:
+        uncaught = [attempt for attempt in attempts if attempt.outcome.result != "caught"]
+        if attempts and not uncaught:
             return [CaughtDefect(defect, ALWAYS)]
-        missed = [attempt for attempt in failed if attempt.outcome.result == "missed"]
+        missed = [attempt for attempt in uncaught if attempt.outcome.result == "missed"]
+        # The defect was either planted and missed, or nothing in the run observes it.
         if missed:
-            spot = BlindSpot(
+            blind_spot = BlindSpot(
                 defect, ALWAYS, self._remedy(defect, max(missed, key=lambda attempt: attempt.onset.at))
             )
         else:
             remedy = remedies.for_unobserved(
                 defect, self._index, has_chain=not attempts and bool(self._block_facts)
             )
-            spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
-        by_period = {
+            blind_spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
+        # Per period, the nodes at which the defect is not caught: None for no node, and empty for all.
+        blind_nodes_by_period = {
             name: self._blind_nodes([attempt for attempt in attempts if attempt.onset.period.name == name])
             for name in dict.fromkeys(
                 attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
             )
         }
-        if len(distinct := set(by_period.values())) <= 1:
-            return [replace(spot, nodes=(distinct.pop() if distinct else None) or ())]
+        if len(distinct_results := set(blind_nodes_by_period.values())) <= 1:
+            return [replace(blind_spot, nodes=(distinct_results.pop() if distinct_results else None) or ())]
         return [
-            CaughtDefect(defect, name) if nodes is None else replace(spot, period=name, nodes=nodes)
-            for name, nodes in by_period.items()
+            CaughtDefect(defect, name) if nodes is None else replace(blind_spot, period=name, nodes=nodes)
+            for name, nodes in blind_nodes_by_period.items()
         ]
 
     def _blind_nodes(self, attempts: list[Attempt]) -> tuple[str, ...] | None:
@@ -192,7 +195,11 @@ class Analysis:
                     yield Attempt(nodes, load, onset, outcome)
 
     def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
-        """Return the clients that cannot have a defect, because a partner has the chain, peers or writes."""
+        """Return the nodes at which a defect cannot be planted, because a partner client has that role.
+
+        Partners are the clients of one participant. Only some of them hold the chain, the peers or the writes
+        of the workload ``load``, but each can crash or fall silent.
+        """
         layers = self._replays.layers
         if defect == "lost_write":
             readers = self._index.loads[load].readers if load else ()
@@ -201,6 +208,7 @@ class Analysis:
             )
         if defect in ("crash", "silence"):
             return frozenset()
+        # The empty fact name stands for the observed connection graph.
         return layers.exempt("" if defect == "lost_connections" else "height")
 
     def _is_running(self, node: str, onset: Onset) -> bool:

@@ -80,7 +80,12 @@ def periods_of(index: JournalIndex) -> list[Period]:
 def onsets_of(
     index: JournalIndex, periods: list[Period], *, is_permanent: bool, stall_s: float
 ) -> list[Onset]:
-    """Return the earliest and the latest onset in each period, in order of time."""
+    """Return the earliest and the latest onset in each period, in order of time.
+
+    An onset is a time at which a defect is planted. A momentary defect keeps a distance from the period's
+    edges. A permanent one must begin early enough to show before the period ends, which takes the stall time
+    ``stall_s`` and a few holds.
+    """
     time_to_show_s = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
     onsets = []
     for period in periods:
@@ -125,15 +130,15 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     targets_by_name: dict[str, tuple[str, ...]] = {}
     faulted: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
+        # The targets of all faults that leave nodes running form one selection; other steps have their own.
         faulted.setdefault("" if occurrence.kind in LEAVE_RUNNING else occurrence.step, set()).update(
             occurrence.targets
         )
         targets_by_name |= targets_of(occurrence)
     roster = Roster(index.nodes, targets_by_name)
     selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
-    for (
-        occurrence
-    ) in index.occurrences.values():  # A repeated step selects other nodes in each of its occurrences.
+    # A repeated step selects other nodes in each of its occurrences.
+    for occurrence in index.occurrences.values():
         if any(targets_by_name[name] != nodes for name, nodes in targets_of(occurrence).items()):
             selections += _selections(scenario, Roster(index.nodes, targets_by_name | targets_of(occurrence)))
     layers = Layers(index.nodes, declarations(scenario.network))
@@ -150,6 +155,7 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
 def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
     """Yield the node sets that the expectations select. A ``where`` may select any single node."""
     for expectation in scenario.expect:
+        # ``before`` expectations end before any defect is planted, so they are skipped.
         for leaf in leaves(expectation.that) if expectation.phase != "before" else ():
             targets = leaf.predicate if isinstance(leaf, Named) else leaf
             if isinstance(targets, Targets) and targets.where is not None:

@@ -55,11 +55,16 @@ def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool) -> s
 def for_missed(
     defect: Defect, latest: Onset, planted: Planted | None, replays: Replays, index: JournalIndex
 ) -> str:
-    """Return the remedy for a defect that is missed at onsets up to ``latest``, where it was ``planted``."""
+    """Return the expectation to add so that a missed defect would be caught, as an instruction.
+
+    ``latest`` is the last onset at which it was missed, and ``planted`` the journal with the defect at that
+    onset.
+    """
     facts = planted.facts if planted else frozenset()
     if invariant := _invariant(defect, facts):
         return f"add 'always: {invariant}'"
     check = _condition(defect, facts, has_only_workload=bool(planted and index.loads))
+    # A step that lasts to the end of the run has no ``after`` window.
     if step := latest.period.open_step:
         return f"add '{{during: {step}, that: {check}}}'"
     ends = [
@@ -90,7 +95,10 @@ def _invariant(defect: Defect, facts: Collection[str]) -> Check | None:
 
 
 def _condition(defect: Defect, facts: Collection[str], *, has_only_workload: bool) -> Check:
-    """Return the check that a network with a lasting defect does not meet."""
+    """Return the check that a network with a lasting defect does not meet.
+
+    ``facts`` are the facts that the defect changes. If a halt changes none, only a workload can notice it.
+    """
     if defect == "fork":
         return Check("agree", _first_of(facts, "head"))
     if defect in ("halt", "stuck_node"):
@@ -103,7 +111,10 @@ def _condition(defect: Defect, facts: Collection[str], *, has_only_workload: boo
 
 
 def _first_of(facts: Collection[str], *preferred: str) -> str:
-    """Return the first preferred fact that is in ``facts``, else any of them, else the last preferred."""
+    """Return the first ``preferred`` fact that is in ``facts``.
+
+    Fall back to the alphabetically first of ``facts`` or, if that is empty, to the last preferred one.
+    """
     return next((fact for fact in preferred if fact in facts), min(facts, default=preferred[-1]))
 
 

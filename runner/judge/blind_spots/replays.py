@@ -66,6 +66,7 @@ class Replays:
         if self._budget < 0:
             raise OverBudgetError
         verdict = judge(replace(self._scenario, expect=tuple(expectations)), events, stages=False)
+        # An expectation with several windows has one result for each, named "expectation (occurrence)".
         by_name = {
             f"{expectation.name} ({result.of})": expectation
             for result in verdict.expectations

@@ -42,23 +42,29 @@ class Search:
     """The windows that caught the defect with an earliest onset, at any node."""
 
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
-        """Return the outcome of each onset. ``onsets`` are in order of time."""
+        """Return the outcome of planting the defect at ``node`` at each of the ``onsets``, in order of time.
+
+        Only the latest and the earliest possible onsets are tried directly. Those between are inferred or
+        bisected.
+        """
         outcomes: dict[Onset, Outcome] = {}
         remaining = list(onsets)
         # Try the latest onset, then the earliest, dropping those at which the defect cannot occur.
-        for end in (-1, 0):
+        for position in (-1, 0):
             while remaining:
-                onset, latest = remaining[end], outcomes.get(remaining[-1])
+                onset, latest_outcome = remaining[position], outcomes.get(remaining[-1])
                 # A window that catches the latest onset here, and caught this one at any node, needs no
                 # replay.
-                if latest and latest.windows & self._reach.get(onset, frozenset()):
-                    outcomes[onset] = latest
+                if latest_outcome and latest_outcome.windows & self._reach.get(onset, frozenset()):
+                    outcomes[onset] = latest_outcome
                 outcomes[onset] = outcome = outcomes.get(onset) or self._try(node, onset)
+                # If nothing observes the defect, its onset makes no difference.
                 if outcome.result == "unobserved":
                     return dict.fromkeys(onsets, outcome)
                 if outcome.result != "impossible":
                     break
-                remaining.pop(end)
+                remaining.pop(position)
+        # Remember which windows caught the earliest onset, to save replays at the next node.
         if remaining:
             self._reach[remaining[0]] = outcomes[remaining[0]].windows | self._reach.get(
                 remaining[0], frozenset()
@@ -71,6 +77,7 @@ class Search:
         if len(onsets) < 3:
             return
         first, last, between = outcomes[onsets[0]], outcomes[onsets[-1]], onsets[1:-1]
+        # A window that catches both ends catches everything between. Misses at both ends need one more check.
         if first.windows & last.windows or (
             first.result == last.result == "missed" and self._misses(node, between)
         ):
@@ -85,6 +92,7 @@ class Search:
         """Check that the defect is missed at all onsets, given that it is missed at an earlier one."""
         if self.defect not in MOMENTARY:
             return True  # The earlier defect lasted through all of these onsets.
+        # Plant a momentary defect at all onsets in one journal, so that a single replay is enough.
         events = self.replays.events
         for onset in onsets:
             planted = self.replays.plant(self.defect, node, onset.at, self.load, events)
@@ -97,6 +105,8 @@ class Search:
         if isinstance(planted, NotPlanted):
             if planted.cause == "unobserved":
                 return Outcome("unobserved")
+            # Planting changed nothing. For a lasting state, the run thus had the defect already, and held
+            # with it.
             return Outcome("missed" if self.defect in STATES else "impossible")
         if self.defect == "rollback" and self.has_finality and "finalized" not in planted.facts:
             return Outcome("impossible")  # Only unfinalized blocks were undone, which is a reorg.
@@ -104,9 +114,14 @@ class Search:
         return Outcome("caught" if windows else "missed", windows)
 
     def _catching(self, events: Events) -> frozenset[str]:
-        """Return some of the windows that do not hold in a journal; none only if all hold."""
+        """Return the names of some windows that do not hold in a journal; empty only if all hold.
+
+        The expectation that caught the defect last (``_likely``) is judged first, and the others only if it
+        holds.
+        """
         others = [expectation for expectation in self.replays.expectations if expectation not in self._likely]
         failing = self.replays.failing(events, self._likely) or self.replays.failing(events, others)
         if failing:
+            # Prefer an ``always`` expectation, because it covers the most onsets.
             self._likely = [max(failing.values(), key=lambda expectation: expectation.phase == "always")]
         return frozenset(failing)

@@ -63,6 +63,7 @@ class PortHeartbeats(Heartbeats):
 
     def is_closed_alone(self, start: float, end: float) -> bool:
         """Check whether probes were dropped in the interval while ordinary heartbeats passed."""
+        # Look for a dropped period, a passing period and the interval overlapping by more than the tolerance.
         return any(
             min(dropped_to, passing_to, end) - max(dropped_from, passing_from, start) > TOLERANCE_S
             for dropped_from, dropped_to in self.spans(False)
@@ -70,7 +71,7 @@ class PortHeartbeats(Heartbeats):
         )
 
     def is_hidden(self, start: float, end: float) -> bool:
-        """Check whether no ordinary heartbeats passed in the interval."""
+        """Check whether no ordinary heartbeats passed in the interval, which hides the port's state."""
         return not any(
             min(passing_to, end) - max(passing_from, start) > TOLERANCE_S
             for passing_from, passing_to in self.others.spans(True)
@@ -136,6 +137,7 @@ def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Itera
             name = f"{a}→{b}"
             ordinary = Heartbeats(index, name, (a, b), index.beats.get((a, b), ()), lambda _: False)
             drops = partial(_drops, index, (a, b), port)
+            # The label ends with the probed side: "to" for the destination port, "from" for the source port.
             side = label.split()[-1]
             yield PortHeartbeats(
                 index, f"{name} at {port} ({label})", (a, b), beats, drops, port, side, ordinary
@@ -201,6 +203,8 @@ def _unverified_port(
             }
             for probes in (probed, blocked_probes)
         )
+        # A port is unverified if no probe on it was dropped, or if one of its probed sides had no dropped
+        # probe.
         for port in ports:
             if not any(port == probed_port for probed_port, _ in blocked) or any(
                 probed_port == port for probed_port, _ in tested - blocked
@@ -240,7 +244,10 @@ class PortMeasurement(StreamMeasurement):
     of = PortCut.key
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
-        """Choose the node pairs and ports to probe, by seed, for each pair of node groups."""
+        """Choose the node pairs and ports to probe, by seed, for each pair of node groups.
+
+        If that gives more than ``MAX_PROBES``, choose fewer pairs, and finally a random sample of the probes.
+        """
         if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.occurrences):
             return []
         for pairs_per_link in (PAIRS_PER_LINK, 1):
@@ -261,11 +268,13 @@ class PortMeasurement(StreamMeasurement):
                 pairs = [(a, b) for a in sources for b in destinations if a != b]
                 pairs = [pair for pair in pairs if not model.is_cut(*pair)] or pairs
                 for port in cut.ports:
+                    # A port given by name can only be probed if one of the two nodes has it.
                     eligible = [
                         pair
                         for pair in pairs
                         if isinstance(port, int) or any(port in ports.get(node, ()) for node in pair)
                     ]
+                    # The probes that were chosen for earlier models count towards ``count``.
                     already_chosen = [pair for pair in eligible if (*pair, port) in probes]
                     new = [pair for pair in eligible if pair not in already_chosen]
                     chosen = rng.sample(new, min(max(0, count - len(already_chosen)), len(new)))

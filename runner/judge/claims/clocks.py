@@ -32,23 +32,23 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     evidence: list[Evidence] = []
     confirmed_at: dict[str, float] = {}
-    for t, node, pid, offset, error, reason in _measurements(index, interval.start - TOLERANCE_S, end):
+    for t, node, pid, offset, error_ns, reason in _measurements(index, interval.start - TOLERANCE_S, end):
         if node not in nodes or index.line.status(t, node) == "down":
             continue
-        expected, slack = _expected(index, node, t)
+        allowed_offsets, drift_ns = _expected(index, node, t)
         if offset is None:
             text = f"{node}'s process {pid} is not affected by the clock skew: {reason or 'not covered'}"
-            evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
+            evidence.append(Evidence(f"clock of {node}", _seconds(allowed_offsets[0]), text, t, False))
         elif (
-            min(abs(offset - expected_offset) for expected_offset in expected)
-            <= max(TOLERANCE_NS, error or 0.0) + slack
+            min(abs(offset - expected_offset) for expected_offset in allowed_offsets)
+            <= max(TOLERANCE_NS, error_ns or 0.0) + drift_ns
         ):
             confirmed_at.setdefault(node, t)
         else:
             text = (
                 f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
             )
-            evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
+            evidence.append(Evidence(f"clock of {node}", _seconds(allowed_offsets[0]), text, t, False))
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
     unmeasured = [
         node
@@ -85,7 +85,7 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
 
 def _changes(index: JournalIndex, node: str, start: float, end: float) -> bool:
-    """Check whether the modeled clock ever differs in the interval from its previous setting."""
+    """Check whether the fault changes a node's modeled clock at any time from ``start`` to ``end``."""
     change = index.line.near(start)
     if change is None:
         return True  # The fault never started, which is reported separately.
@@ -132,7 +132,10 @@ def _measurements(
 
 
 def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
-    """Return the clock offsets that the fault model allows at ``t``, and their drift in ``AGE_S``, in ns."""
+    """Return the clock offsets that the fault model allows at ``t``, and their drift in ``AGE_S``, in ns.
+
+    ``AGE_S`` is how old a measurement may be when it is reported. The first offset is the nominal one.
+    """
     data = index.line.state(t).get("clocks", {}).get(node)
     if not data:
         return [0.0], 0.0
@@ -141,6 +144,7 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
     for _, amplitude, _ in condition.strobes:
         # Near a strobe edge, either level may have been measured.
         offsets += [offset + sign * amplitude * 1e9 for offset in list(offsets) for sign in (1, -1)]
+    # The offset's change per second. A frozen clock falls behind by one second each second.
     rate = 1.0 if condition.frozen_since is not None else sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
     return offsets, rate * AGE_S * 1e9
 
@@ -154,8 +158,10 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
     problems: dict[str, str] = {}
     for event in index.clocks:
         t, node = float(event["t"]), event.get("node")
+        # Use the agents' reports from the end of the fault on, until a node's clock is restored.
         if event["event"] != "clock" or node not in nodes or t < end - 0.01 or node in restored_at:
             continue
+        # If another clock fault is still active, the offsets must match that one.
         if index.line.state(t).get("clocks", {}).get(node):
             expected, drift_ns = _expected(index, node, t)
             is_restored = all(
@@ -204,13 +210,15 @@ def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict
 
 
 def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
-    """Check whether a clock fault is active at ``t``, or its removal may still be in progress."""
+    """Check whether a node has a clock fault at ``t``, or one whose removal may still be in progress."""
     changes = index.line.changes[: index.line.index(t) + 1]
-    # Clocks are applied last, and later changes can overtake a slow one.
-    applying_s = [change.done - change.at for change in changes[-1:]] + [
-        t - change.at for change in changes if change.done >= t
-    ]
-    since = t - TOLERANCE_S - max(applying_s, default=0.0)
+    # A change is applied between ``at`` and ``done``, and sets the clocks last. So the skew of an earlier
+    # state can persist for as long as the latest change took to apply.
+    latest_duration_s = [change.done - change.at for change in changes[-1:]]
+    # Later changes can overtake a slow one, so also look back to the start of each change still in progress.
+    unfinished_ages_s = [t - change.at for change in changes if change.done >= t]
+    lookback_s = max(latest_duration_s + unfinished_ages_s, default=0.0)
+    since = t - TOLERANCE_S - lookback_s
     return any(state.get("clocks", {}).get(node) for state in index.line.states(since, t))
 
 
@@ -233,6 +241,7 @@ class ClockMeasurement(Measurement):
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
         restored, self._skewed = self._skewed - skewed, skewed
+        # Also measure the clocks whose skew has just ended, to verify the heal.
         if restored:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(restored)))
         for occurrence in phase.present:

@@ -33,6 +33,8 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     It is confirmed if the agents destroyed connections, some were listed beforehand, and none survived.
     """
     since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
+    # The agents report the connections that they destroyed (``resets``). The runner lists the connections
+    # before and after the reset independently (``checks``).
     resets = [
         event
         for event in index.resets
@@ -53,15 +55,8 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     remaining = sum(int(event.get("left") or 0) for event in resets)
     survivors = [f"{a}–{b}" for event in checks for a, b in event.get("left", ())]
     summary = f"{destroyed} destroyed, {remaining} left" if remaining else f"{destroyed} destroyed"
-    evidence = [
-        Evidence(
-            "connections",
-            "none left",
-            summary,
-            reset_at,
-            bool(destroyed) and not remaining if destroyed or remaining else None,
-        )
-    ]
+    all_destroyed = (bool(destroyed) and not remaining) if destroyed or remaining else None
+    evidence = [Evidence("connections", "none left", summary, reset_at, all_destroyed)]
     if checks:
         before = sum(int(event.get("before") or 0) for event in checks)
         text = (
@@ -148,7 +143,10 @@ class ResetMeasurement(Measurement):
 
 
 def _connections(reply: Mapping[str, Any]) -> set[Connection]:
-    """Deduplicate streams into connections, identified by the sorted nodes and their ports."""
+    """Deduplicate streams into connections, identified by the sorted nodes and their ports.
+
+    Each stream is (node, peer, "local port>remote port", bytes), and both ends of a connection may list it.
+    """
     connections = set()
     for a, b, key, _ in reply["streams"]:
         local, _, remote = str(key).partition(">")

@@ -13,7 +13,11 @@ EMPTY_DISK_SUFFICES = frozenset({"churn"})
 
 
 def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence, ...]:
-    """Return the disk observations for a fault occurrence. Journals that predate this check have none."""
+    """Return evidence of whether the disks that a fault occurrence should wipe were wiped.
+
+    Journals that predate this check have none.
+    """
+    # A disk may be observed a few seconds after the fault's end, when its node restarts.
     end = inf if occurrence.end is None else occurrence.end + index.every() + 5.0
     return tuple(
         Evidence(

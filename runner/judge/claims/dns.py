@@ -147,6 +147,9 @@ def _healed(
     """Check that the hostnames resolve again, except those that other faults still block.
 
     Return (result, problem), and append to ``evidence``.
+
+    ``hosts`` are the hostnames that the fault blocked. ``before`` and ``after`` are the node's DNS responses
+    before the fault and after its ``end``. The result is None if a control query also failed.
     """
     blocked = index.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
     unblocked = [host for host in hosts if host not in blocked]
@@ -192,12 +195,9 @@ class DnsMeasurement(Measurement):
                 continue
             if is_active := phase.has(occurrence):
                 self._blocked_hosts[occurrence.name] = self._hosts_by_node(occurrence, phase.change.at_s)
-            now, until, available_s, ended = (
-                phase.now_s,
-                phase.until_s,
-                phase.available_s,
-                "" if is_active else occurrence.name,
-            )
+            now, until, available_s = phase.now_s, phase.until_s, phase.available_s
+            # For an occurrence that is no longer active, the query verifies its heal.
+            ended = "" if is_active else occurrence.name
             last_query_s = (
                 now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             )

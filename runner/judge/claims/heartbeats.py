@@ -67,13 +67,14 @@ class Heartbeats:
                 yield since, until
 
     def passed(self, occurrence: str, start: float, end: float) -> Iterator[Evidence]:
-        """Yield evidence of heartbeats that passed although the model drops them."""
+        """Yield evidence of heartbeats that passed while the fault ``occurrence`` should drop them."""
         index = self.index
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
             for i, (since, passing) in enumerate(self.transitions):
                 until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
                 if passing and leak_to > leak_from:
+                    # Report the whole time in which they passed during the fault, without the tolerances.
                     span = max(since, start), min(until, end)
                     text = f"packets passed {self.name} {format_span(*span, index.start)}"
                     yield Evidence(
@@ -85,7 +86,7 @@ class Heartbeats:
                     )
 
     def free_from(self, end: float) -> float | None:
-        """Return the first time from ``end`` on at which the model passes heartbeats, or None."""
+        """Return the first time from a fault's ``end`` on at which no fault cuts this pair; None if never."""
         if not self.is_cut(end + 2 * TOLERANCE_S):
             return end
         later = (change.done for change in self.index.line.changes if change.at > end + 2 * TOLERANCE_S)
@@ -95,8 +96,11 @@ class Heartbeats:
         """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
         changes = self.index.line.between(start, end)
         for i, change in enumerate(changes):
+            # A state surely applies from when its change is done until the next change begins.
             cut_from = max(start, change.done) + TOLERANCE_S
             cut_to = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
+            # A packet that was sent just before the cut ends may arrive after that, so allow for its transit
+            # time.
             cut_to -= slack(change.state, *self.pair)
             if cut_to > cut_from and self.is_cut(max(start, change.at)):
                 yield cut_from, cut_to
@@ -133,7 +137,10 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
 def verify_heal(
     index: JournalIndex, watched: Sequence[Heartbeats], end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that heartbeats pass again after ``end``. Return (result, time of the last, problem)."""
+    """Check that the ``watched`` heartbeats pass again after a fault's ``end``.
+
+    Return the result (None if unknown), the time at which the last of them resumed, and the problem, if any.
+    """
     uncut = [(heartbeats, t) for heartbeats in watched if (t := heartbeats.free_from(end)) is not None]
     if not uncut:
         return (
@@ -151,18 +158,21 @@ def verify_heal(
         for (heartbeats, t), resumed_at in zip(checked, resumed_times, strict=True)
         if resumed_at is None
     ]
-    silent = [(heartbeats, t) for heartbeats, t in not_resumed if heartbeats.state(index.last_t) is False]
-    passing = [t for t in resumed_times if t is not None]
+    still_blocked = [
+        (heartbeats, t) for heartbeats, t in not_resumed if heartbeats.state(index.last_t) is False
+    ]
+    resumed_at_times = [t for t in resumed_times if t is not None]
     if (
-        not silent
-        and not passing
+        not still_blocked
+        and not resumed_at_times
         and any(heartbeats.state(index.last_t) is None for heartbeats, _ in checked)
     ):
         return None, None, "reachability between the nodes could no longer be observed"
-    if not silent:
-        return True, max(passing, default=end), ""
-    text = f"heartbeats {names([heartbeats.name for heartbeats, _ in silent], 5)} still blocked"
-    watched_s = index.observed_until - max(t for _, t in silent)
+    if not still_blocked:
+        return True, max(resumed_at_times, default=end), ""
+    text = f"heartbeats {names([heartbeats.name for heartbeats, _ in still_blocked], 5)} still blocked"
+    # Silence shows a failed heal only if it was observed for long enough.
+    watched_s = index.observed_until - max(t for _, t in still_blocked)
     if watched_s < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
         return None, None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
     return False, None, f"{text} {index.observed_until - end:.1f} s after the heal"
@@ -170,6 +180,7 @@ def verify_heal(
 
 def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
     """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
+    # ``blind`` holds the time ranges in which the monitor process sent no heartbeats.
     for since, until in index.blind:
         begin, stop = max(since, start), min(until, end)
         if stop - begin > MAX_GAP_S:

@@ -137,6 +137,9 @@ def _cases(
     """Yield the measured node pairs whose link conditions the fault occurrence changes.
 
     If any pairs involve the nodes faulted in this interval, consider only those.
+
+    Each has its statistics from the measurement ``check``, its expected condition, and the condition without
+    the fault. ``case.parts`` lists the parameters in which these two differ.
     """
     cases = []
     for pair, stats in check.figures():
@@ -189,6 +192,8 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
     test_count = times * sum(parameter in PROBABILITIES for case in cases for parameter in case.parts)
     level = 1 - (1 - CONFIDENCE) / max(1, test_count)
     groups: dict[tuple[str, Any, Any], list[MeasuredPair]] = {}
+    # ``parts`` are the parameters to verify, ``asked`` is the expected condition and ``other`` the
+    # alternative.
     for case in cases:
         for part in case.parts:
             groups.setdefault((part, getattr(case.asked, part), getattr(case.other, part)), []).append(case)
@@ -264,11 +269,16 @@ def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
 def _verify_heal(
     index: JournalIndex, occurrence: Occurrence, cases: list[MeasuredPair], end: float
 ) -> tuple[bool | None, str, list[ParameterResult]]:
-    """Check that the pairs match the model after the fault. Return (result, problem, findings)."""
+    """Check that the pairs match the model after the fault. Return (result, problem, findings).
+
+    ``cases`` are the pairs as measured during the fault, which ended at ``end``.
+    """
     if occurrence.permanent:
         return None, "", []
     pending = {case.pair: case for case in cases}
     findings: list[ParameterResult] = []
+    # For each pair, use the first measurement in which its condition differs from that during the fault
+    # (``asked``). The fault's condition is now the alternative to rule out.
     for check in _checks(index, end, float("inf"), " after the heal"):
         measured = []
         for pair, stats in check.figures():
@@ -350,20 +360,16 @@ class LinkMeasurement(Measurement):
 
     def _schedule_during(self, occurrence: PlannedOccurrence, phase: Phase) -> None:
         """Schedule a measurement if the links changed, and a second one before the fault ends if it fits."""
-        model, at_s, available_s, until = (
-            phase.change.model,
-            phase.change.at_s,
-            phase.available_s,
-            phase.until_s,
-        )
+        model, at_s = phase.change.model, phase.change.at_s
+        available_s, until = phase.available_s, phase.until_s
         pairs = self._pairs(occurrence, model, at_s)
         expected = {pair: model.link(*pair) for pair in pairs}
-        others = model_at(
+        model_without_fault = model_at(
             phase.plan,
             at_s,
             among=[other for other in phase.plan.occurrences if other.name != occurrence.name],
         )
-        without = {pair: others.link(*pair) for pair in pairs}
+        without = {pair: model_without_fault.link(*pair) for pair in pairs}
         self._conditions.setdefault(occurrence.name, {}).update(expected)
         # Measure a second time only if the fault ends with this phase.
         second_at_s = (
@@ -386,7 +392,8 @@ class LinkMeasurement(Measurement):
 
         Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
         """
-        full, half = (
+        # With two measurements, each gets only half of the available time.
+        full_time_requests, half_time_requests = (
             requests(expected, duration_s, self._run.fleet.host_of)
             for duration_s in (available_s, available_s / 2)
         )
@@ -395,14 +402,16 @@ class LinkMeasurement(Measurement):
             for expected_condition in expected.values()
             for part in PROBABILITIES
         )
-        fits = sum(len(request.pairs) for request in half) == len(expected) and all(
-            request.over_s >= MIN_DURATION_S for request in half
+        fits = sum(len(request.pairs) for request in half_time_requests) == len(expected) and all(
+            request.over_s >= MIN_DURATION_S for request in half_time_requests
         )
         if not fits or (
-            is_probabilistic and [request.count for request in half] != [request.count for request in full]
+            is_probabilistic
+            and [request.count for request in half_time_requests]
+            != [request.count for request in full_time_requests]
         ):
             return None
-        return until - BEFORE_END_S - sum(request.lasts_s for request in half)
+        return until - BEFORE_END_S - sum(request.lasts_s for request in half_time_requests)
 
     def _measure_phase(
         self,
@@ -436,7 +445,11 @@ class LinkMeasurement(Measurement):
         available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> bool:
-        """Request link measurements that fit in ``available_s`` seconds. Return whether all pairs fit."""
+        """Request link measurements that fit in ``available_s`` seconds. Return whether all pairs fit.
+
+        ``conditions`` are the expected link conditions. ``without`` has those without the fault
+        ``occurrence``, for the journal. If a request fails, the next phase measures the links again.
+        """
         batches = requests(conditions, available_s, self._run.fleet.host_of)
         for request in batches:
             self._run.ask(

@@ -46,7 +46,8 @@ def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) ->
     A momentary fault, such as a restart, leaves the model unchanged.
     """
     model = NetworkModel(tuple(names))
-    for since, units in active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ():
+    active = active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ()
+    for since, units in active:
         model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))
     return model
 
@@ -67,6 +68,7 @@ def chosen_pairs(
     by_blocks: dict[tuple[int, int], list[Pair]] = {}
     links = random.Random(seed).sample(list(shaped), len(shaped))
     for i, j in links:
+        # Stop once enough links have a pair.
         if sum(map(bool, by_blocks.values())) == MAX_PAIRS:
             break
         rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
@@ -120,9 +122,11 @@ def requests(
             conditions[measured_pair].delay_s + conditions[measured_pair].jitter_s for measured_pair in pairs
         )
         wait_s = WAIT_S + 2 * max_delay_s
+        # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
         available_s = (
             room_s - max_delay_s - (0.0 if rate is None else _trains_s(len(pairs), rate, max_delay_s))
         )
+        # Send the full number of packets as fast as the rate limits allow, or fewer if the time is too short.
         duration_s = min(available_s, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
         count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
         if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
@@ -132,8 +136,10 @@ def requests(
 
 def _trains_s(pairs: int, rate: float, wait_s: float) -> float:
     """Return the seconds that the bandwidth test's packet bursts take for this number of node pairs."""
-    length = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
-    return math.ceil(pairs / max(1, TRAIN_TOTAL_BIT_S // rate)) * (length + wait_s + 0.3)
+    burst_s = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
+    # Pairs are tested in rounds, with as many at once as the total bandwidth of the test allows.
+    rounds = math.ceil(pairs / max(1, TRAIN_TOTAL_BIT_S // rate))
+    return rounds * (burst_s + wait_s + 0.3)
 
 
 def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> dict[str, Any] | None:
@@ -141,6 +147,9 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
 
     Heartbeats and reachability scans use them (see ``watch`` in the protocol). Return None if no link is
     degraded.
+
+    The result has ``blocks`` (groups of nodes) and ``pairs``: [source block, destination block, longest
+    transit time, consecutive losses that indicate a cut].
     """
     rules = [
         tuple(rule for rule in model.rules if isinstance(rule.condition, LinkCondition)) for model in models
@@ -161,6 +170,7 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
         needed = {link: (_slack(condition), _loss_run(condition)) for link, condition in shaped.items()}
         model_block_index = [block_of[block[0]] for block in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
+            # A block with a single node has no link to itself.
             if (i != j or len(blocks[i]) > 1) and (
                 tolerances := needed.get((model_block_index[i], model_block_index[j]))
             ):
@@ -182,6 +192,7 @@ def _slack(link: LinkCondition) -> float:
 def _loss_run(link: LinkCondition) -> int:
     """Return how many consecutive lost packets rule out random loss. Corrupt datagrams count as lost."""
     loss_probability = 1 - (1 - link.loss) * (1 - link.corrupt)
+    # The shortest run of random losses whose probability is at most ``FALSE_ALARM``.
     run_length = (
         1
         if loss_probability <= 0
@@ -189,4 +200,5 @@ def _loss_run(link: LinkCondition) -> int:
         if loss_probability >= 1
         else math.ceil(math.log(FALSE_ALARM) / math.log(loss_probability))
     )
+    # A saturated bandwidth limit also drops packets in a row.
     return min(max(run_length, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)

@@ -50,14 +50,16 @@ class _Flow:
 
         Hosts are not sampled at the same instant, so each end is compared with the other's next sample.
         """
-        common = self.counts.keys() & other.counts.keys()
-        steps = [i for i in common if i + 1 in common]
-        if not steps or min(sum(end.counts[max(common)]) for end in (self, other)) < LEAST:
+        common_samples = self.counts.keys() & other.counts.keys()
+        consecutive = [i for i in common_samples if i + 1 in common_samples]
+        # Very small byte counts (below ``LEAST``) often match by chance.
+        if not consecutive or min(sum(end.counts[max(common_samples)]) for end in (self, other)) < LEAST:
             return False
+        # The counts are (acknowledged, received), so each must not exceed the other end's opposite count.
         return all(
             earlier <= later + SYN_BYTES
             for flow, opposite in ((self, other), (other, self))
-            for i in steps
+            for i in consecutive
             for earlier, later in zip(flow.counts[i], reversed(opposite.counts[i + 1]), strict=True)
         )
 
@@ -101,6 +103,8 @@ class NatTraffic:
         rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
         for protocol in rows:
             for node, direction, port, client_port, address, *counts in rows[protocol]:
+                # "across" flows go to a known node on the other side, which is normal once the partition has
+                # ended.
                 if is_active or direction != "across":
                     flows = self._flows.setdefault((protocol, direction, port), {}).setdefault(node, {})
                     flow = flows.setdefault((client_port, address), _Flow(client_port))
@@ -110,6 +114,7 @@ class NatTraffic:
             self._connected.update((a, b))
         for a, b, port in reply.get("udp_identified", ()):
             self._known_ports.setdefault(port, set()).update((a, b))
+        # ``ends`` is "local port>remote port".
         for a, b, ends, _ in reply.get("streams", ()):
             for port in re.findall(r"(?:^|>)(\d+)", str(ends)):
                 self._known_ports.setdefault(int(port), set()).update((a, b))
@@ -118,12 +123,14 @@ class NatTraffic:
 
     def bypasses(self) -> list[tuple[str, str, str]]:
         """Return a pair of partitioned nodes that may still be connected, with the reason; or nothing."""
+        # First look for a flow that one node sends and a node on the other side receives on the same port.
         for (protocol, direction, port), clients in sorted(self._flows.items()):
             servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
             for a, b in self._separated(clients, servers):
                 pair_and_flows = (a, b), clients[a].values(), servers[b].values()
                 if self._may_join(protocol, direction, port, *pair_and_flows):
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
+        # A node whose UDP packets cannot be counted may have such a flow, unless it used known addresses.
         for a, b in self._separated(self._udp_errors.keys() - self._connected, self._block):
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
         return self._short_lived_bypasses()
@@ -133,10 +140,13 @@ class NatTraffic:
 
         Only the end that closed a connection remembers it, so it cannot be matched with the other end.
         """
+        # If any traffic across the partition used known addresses, those are the addresses that the nodes
+        # use.
         if self._connected or any(any(self._separated([a], [b])) for a, b, _ in self._closed if b):
             return []
         for node, port in sorted((node, port) for node, peer, port in self._closed if peer is None):
             for a, b in self._separated([node], self._block):
+                # One of the two must be able to have a public address that Seatrial does not know.
                 if not self._unlisted.isdisjoint((a, b)):
                     return [(a, b, SHORT_LIVED.format(node=a, port=port))]
         return []
@@ -154,6 +164,10 @@ class NatTraffic:
 
         For UDP, known addresses count only on the same port number, because each protocol of a node may
         advertise a different address.
+
+        ``sent`` and ``received`` are the flows of the two nodes in ``pair`` on the server ``port``.
+        ``direction`` is "out" for flows to unknown addresses, and "across" for those to a known node on the
+        other side of the partition.
         """
         on_known_addresses = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
         uses_known_addresses = on_known_addresses.issuperset(pair)

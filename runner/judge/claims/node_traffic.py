@@ -51,6 +51,7 @@ class TrafficMeasurement(Measurement):
             links, required = _links(phase, occurrence)
             if links:
                 self._searches.setdefault(name, _Search(name, links, required)).links = links
+        # A search is over once its fault has ended or is no longer present. It then polls one last time.
         for name, search in self._searches.items():
             end_s = active[name].end_s if name in active else phase.change.at_s
             search.is_over = end_s is not None and end_s <= phase.change.at_s

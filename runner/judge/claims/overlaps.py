@@ -33,10 +33,14 @@ def overtaken_upgrade(
 def _data_changes(
     index: JournalIndex, node: str, version: str, span: tuple[float, float]
 ) -> Iterator[tuple[AppliedState, str]]:
-    """Yield each change that wipes the node or switches it away from ``version``, with a description."""
+    """Yield each change that wipes the node or switches it away from ``version``, with a description.
+
+    Only changes in the time range ``span`` count.
+    """
     was_wiped, previous = False, None
     for change in index.line.changes:
         current = change.state.get("versions", {}).get(node)
+        # ``change.asked`` is the time for which the change was scheduled.
         if span[0] - _SAME_INSTANT_S <= change.asked <= span[1] + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:
                 yield change, "be wiped"
@@ -48,6 +52,7 @@ def _data_changes(
 
 def early_restart(index: JournalIndex, node: str, due: float) -> str:
     """Describe the container replacement that kept the node down at ``due``, or return an empty string."""
+    # An event that is not ``done`` marks the beginning of a replacement.
     replacements = [
         event
         for event in index.replacements

@@ -148,6 +148,7 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     alternative.
     """
     stats = case.figures
+    # ``doubt`` says why a measurement is unreliable. If only its timing is, packet counts still apply.
     if stats.doubt and not (stats.counts_valid and part in _COUNTED):
         return Match(None, stats.doubt, stats.doubt)
     if stats.sent < MIN_PACKETS:
@@ -169,6 +170,7 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     counts = [_count(part, case) for case in cases]
     count, total = (sum(column) for column in zip(*counts, strict=True))
     low, high = confidence_interval(count, total, level)
+    # The alternative (``other``) is ruled out if its expected range lies outside the confidence interval.
     least, most = _range(part, cases[0].other, cases[0])
     if low > most or high < least:
         return ""
@@ -206,6 +208,7 @@ def _count(parameter: str, case: MeasuredPair) -> tuple[int, int]:
 def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
     """Return the expected range of the fraction of affected packets; link impairments can interact."""
     if parameter == "loss":
+        # A corrupted header also loses the packet, and a duplicate can make up for a lost one.
         high = 1 - (1 - link.loss) * (1 - HEADER_FRACTION * link.corrupt)
         base = case.base
         if base is not None and base.sent >= MIN_PACKETS and not case.base_condition.loss:
@@ -274,8 +277,10 @@ def _time(parameter: str, case: MeasuredPair) -> Match:
         expected, other = (
             quantile(link, 0.5) - quantile(case.base_condition, 0.5) for link in (case.asked, case.other)
         )
+        # The second term allows for the sampling error of a median under jitter.
         slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.asked.jitter_s / stats.sent**0.5
     else:
+        # Jitter is measured as the spread between the median and the 90th percentile.
         measured = stats.p90 - stats.median - (base.p90 - base.median)
         expected, other = (_spread(link) - _spread(case.base_condition) for link in (case.asked, case.other))
         slack = max(DELAY_S, JITTER_SHARE * abs(expected))
@@ -315,6 +320,7 @@ def _rate(case: MeasuredPair) -> Match:
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")
     text = f"{_bits(stats.rate)} throughput"
+    # No limit is expected, as after a heal: the throughput must clearly exceed the former limit.
     if limit is None:
         assert other_limit is not None
         if stats.rate > RATE_FREE * other_limit:
@@ -328,6 +334,8 @@ def _rate(case: MeasuredPair) -> Match:
         )
     if stats.rate > (1 + RATE_SHARE) * limit:
         return Match(False, text)
+    # The throughput is within the limit. That is evidence only if the test offered clearly more, the limit
+    # was nearly reached, and the link is faster without it.
     delivery_ratio = (1 - case.asked.loss) * (1 - HEADER_FRACTION * case.asked.corrupt)
     if stats.offered is not None and stats.offered * delivery_ratio < RATE_FREE * limit:
         return Match(

@@ -58,6 +58,7 @@ class PartitionTraffic:
         self._unix |= {(a, b) for a, b in unix}
         self._together |= {(a, b) for a, b in together}
         current = {(a, b, str(key)): acked for a, b, key, acked in streams}
+        # A connection carried data if its acknowledged bytes grew since the previous sample.
         for key in current.keys() & self._last.keys():
             (self._moved if current[key] > self._last[key] else self._idle).add(key)
         self._last = current

@@ -58,13 +58,13 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     scan_times, scan_leaks = _scan_evidence(index, occurrence, interval.start, end)
     traffic, saw_connections = traffic_across(index, occurrence, interval.start, end)
     evidence += leaks + scan_leaks + traffic
-    first_cut = _cut_at_once(index, interval, usable)
+    cut_at_start = _cut_at_once(index, interval, usable)
     stop_times = [
-        t for heartbeats in first_cut if (t := heartbeats.first(False, interval.start, end)) is not None
+        t for heartbeats in cut_at_start if (t := heartbeats.first(False, interval.start, end)) is not None
     ]
-    silent = [heartbeats for heartbeats in usable if heartbeats.state(middle) is False]
-    if silent:
-        text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
+    stopped = [heartbeats for heartbeats in usable if heartbeats.state(middle) is False]
+    if stopped:
+        text = f"heartbeats stopped on {len(stopped)} of {len(usable)} monitored node pairs"
         evidence.append(Evidence("heartbeats", "none pass", text, min(stop_times, default=None), not leaks))
     healed, healed_at, heal_problem = verify_heal(index, usable, end)
     if heal_problem:
@@ -81,11 +81,12 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         )
         return ClaimResult(None, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     is_disproved = bool(leaks or scan_leaks or traffic)
-    some_not_silent = len(silent) < len(usable) and not is_disproved
+    some_not_stopped = len(stopped) < len(usable) and not is_disproved
+    # Without a counterexample, one stopped pair or one scan is enough here. ``gap`` then checks the coverage.
     effective = (
-        False if is_disproved else (None if some_not_silent and not silent and not scan_times else True)
+        False if is_disproved else (None if some_not_stopped and not stopped and not scan_times else True)
     )
-    observed_pairs = {heartbeats.pair for heartbeats in (*silent, *excluded)}
+    observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
     gap = "" if scan_times or is_disproved else _unmonitored_link(index, occurrence, middle, observed_pairs)
     gap = (
         gap
@@ -119,6 +120,7 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
     """Return the midpoint of the time in which the partition is both applied and observable."""
+    # ``index.hidden`` has the time from which each node stayed unobservable.
     observable_until = min(
         (since for node, since in index.hidden.items() if node in occurrence.touched), default=end
     )
@@ -189,6 +191,7 @@ def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -i
     for event in index.streams:
         inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
         if event.get("trial") == occurrence.name and inside:
+            # ``beyond`` lists the node pairs that have a path which the partition cannot block.
             for a, b, reason in event.get("beyond", ()):
                 return f"{a} and {b} {reason}"
     return NAT_UNCHECKED if index.pending_nat_checks.get(occurrence.name) else ""

@@ -47,5 +47,6 @@ def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
     exits = (
         event for event in index.life if event.get("node") == node and event["event"] in ("exited", "down")
     )
+    # If a fault has taken the node down by then, a busy agent may report that kill late.
     delay_s = EXIT_REPORT_S if index.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
     return any(start < float(event["t"]) <= end + delay_s for event in exits)

@@ -64,7 +64,11 @@ def _events(index: JournalIndex, kind: str, node: str, start: float, end: float)
 def _verify_lasting(
     index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
-    """Verify a kill or pause: the agent reported it in time, the samples agree, and it lasted and healed."""
+    """Verify a kill or pause: the agent reported it in time, the samples agree, and it lasted and healed.
+
+    Any counterexample disproves the fault. It is unverified if a node was not reported, had already exited,
+    or was not sampled.
+    """
     end = index.closed if interval.end is None else interval.end
     nodes = _nodes(occurrence, interval)
     evidence: list[Evidence] = []
@@ -83,18 +87,15 @@ def _verify_lasting(
         late = _late_evidence(index, node, claim, interval, event)
         if late is not None:
             evidence.append(late)
-        was_sampled, contradiction = _check_samples(
-            index, occurrence, node, claim, times[-1] if event is not None else interval.start, end
-        )
+        stopped_at = times[-1] if event is not None else interval.start
+        was_sampled, contradiction = _check_samples(index, occurrence, node, claim, stopped_at, end)
         if contradiction is not None:
             t, state = contradiction
             text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - index.start:.2f} s"
             evidence.append(Evidence(f"sampled processes of {node}", EXPECTED[claim], text, t, False))
         elif not was_sampled:
             unsampled.append(node)
-        early_start = _premature_return(
-            index, node, claim, times[-1] if event is not None else interval.start, end
-        )
+        early_start = _premature_return(index, node, claim, stopped_at, end)
         if early_start is not None:
             t = float(early_start["t"])
             summary = (
@@ -162,6 +163,7 @@ def _check_samples(
     interval of the occurrence was sampled.
     """
     allowed = {"down": ("none",), "paused": ("none", "stopped")}[claim]
+    # Use only samples that were taken well within a period in which the model has the node down or paused.
     samples = [
         (sample.t, sample.state)
         for sample in index.process_samples(node)
@@ -239,6 +241,7 @@ def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: Proce
     """Check whether a paused node had no process at ``t`` although no exit was reported."""
     if claim != "paused" or state != "none":
         return False
+    # No exit was reported if the node's latest start or exit event is a start, or if it has none.
     earlier_kinds = [
         event["event"] for event in index.life if event.get("node") == node and event["t"] <= t + TOLERANCE_S
     ]
@@ -284,6 +287,7 @@ def _premature_return(
             # Tolerate a supervisor's respawn that the agent immediately killed and reported as down.
             if not _first_event(index, "down", node, t, t + TOLERANCE_S):
                 return event
+        # A paused node may be resumed when another fault takes it down.
         elif index.line.status(t, node) != "down":
             return event
     return None
@@ -310,6 +314,7 @@ def _verify_heal(
         if t is not None and (reason := _heal_contradiction(index, node, claim, start, t)):
             return False, None, f"{node} was reported to run again, but {reason}"
     if not missing:
+        # Date the heal by the nodes that no other fault delayed, if there are any.
         on_time = [t for node, t in times.items() if t is not None and due[node] == end]
         return True, max(on_time or [t for t in times.values() if t is not None]), ""
     verb = "started again" if claim == "down" else "resumed"
@@ -364,7 +369,10 @@ def _restored_early(
 
 
 def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
-    """Return the time by which a start must be reported. Replacing the container does not count."""
+    """Return the time by which the start of a node that is ``due`` to start must be reported.
+
+    If the node's container is being replaced, the allowed time counts from the end of the replacement.
+    """
     events = [
         event for event in index.replacements if event["node"] == node and event["t"] >= due - TOLERANCE_S
     ]
@@ -380,16 +388,17 @@ def _verify_momentary(
     start, nodes = interval.start - TOLERANCE_S, _nodes(occurrence, interval)
     times: list[float] = []
     missing: list[str] = []
-    unknown: list[str] = []
+    unverified_reasons: list[str] = []
     evidence: list[Evidence] = []
     for node in nodes:
-        t: Any = start
+        # A restart must report an exit first. The start is then due from that exit on.
+        start_due: Any = start
         if claim == "restarted":
             exited = _first_event(index, "exited", node, start, interval.start + RESTART_S)
-            t = float(exited["t"]) if exited else None
+            start_due = float(exited["t"]) if exited else None
         started = (
-            _first_event(index, "started", node, t, _start_deadline(index, node, t))
-            if t is not None
+            _first_event(index, "started", node, start_due, _start_deadline(index, node, start_due))
+            if start_due is not None
             else None
         )
         if started is None:
@@ -401,18 +410,22 @@ def _verify_momentary(
             expected = f"only processes started after '{occurrence.name}' began"
             evidence.append(Evidence(f"sampled processes of {node}", expected, finding, times[-1], False))
         elif agrees is None:
-            unknown.append(finding)
+            unverified_reasons.append(finding)
     if not missing and not evidence and nodes:
         text = f"{names(nodes, 6)} {claim}"
-        evidence.append(Evidence("processes", f"are {claim}", text, max(times), None if unknown else True))
-    reason, overlap = unknown[0] if unknown else "", ""
+        evidence.append(
+            Evidence("processes", f"are {claim}", text, max(times), None if unverified_reasons else True)
+        )
+    reason, overlap = unverified_reasons[0] if unverified_reasons else "", ""
     if missing:
         overlap = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
         reason = overlap or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
     verified = (
-        False if any(item.agrees is False for item in evidence) else (None if missing or unknown else True)
+        False
+        if any(item.agrees is False for item in evidence)
+        else (None if missing or unverified_reasons else True)
     )
     last_start = max(times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.

@@ -80,6 +80,7 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
                 agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
             else:
                 agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
+                # Early samples alone are not enough, because the limit may have been removed since.
                 if agrees and float(samples[-1]["at"]) < (since + until) / 2:
                     agrees, reason = (
                         None,
@@ -165,6 +166,8 @@ def _cpu_usage(samples: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
             float(later["at"]) - float(earlier["at"]),
             float(later["cpu_s"]) - float(earlier["cpu_s"]),
         )
+        # Skip samples that are too close together, span a counter reset, or have different sources
+        # (``cpu_of``).
         if elapsed_s >= MIN_SAMPLE_GAP_S and cpu_s >= 0 and earlier.get("cpu_of") == later.get("cpu_of"):
             throttled_s = float(later.get("cpu_throttled_s") or 0.0) - float(
                 earlier.get("cpu_throttled_s") or 0.0
@@ -211,6 +214,7 @@ def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
 
 def _disk_rate(samples: Sequence[UsageSample], limit: int, unthrottled: Sequence[UsageSample]) -> CheckResult:
     """Verify a disk throughput limit: the disk kept to it, and is clearly faster without it."""
+    # ``accepts_bytes_s`` is the rate until write() returns; ``most_bytes_s`` bounds it after a timeout.
     speeds, detail = _speeds(samples, "accepts_bytes_s")
     # An upper bound is informative only if it is within the limit.
     speeds += [bound for bound in _speeds(samples, "most_bytes_s")[0] if bound <= limit * SLACK]
@@ -294,6 +298,7 @@ def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | 
     usage = list(_cpu_usage(samples))
     if any(cores > quota * SLACK for cores, _ in usage):
         return True, f"used {format_percent(round(max(cores for cores, _ in usage), 4))} of a core"
+    # The CPU time came from the processes rather than from a cgroup.
     if samples[-1].get("cpu_of") == "processes":
         return True, "no longer in a limiting cgroup"
     if any(throttled_s > 0 for _, throttled_s in usage):
@@ -309,6 +314,7 @@ def _memory_restored(samples: Sequence[UsageSample], limit: int) -> tuple[bool |
         finding = f"limit {format_bytes(last_limit)}" if last_limit else "no limit"
         return last_limit is None or last_limit > limit, finding
     peak = max(int(sample.get("memory") or 0) for sample in samples)
+    # A sample without ``memory_peak`` is taken to mean that the node has no memory cgroup.
     if peak > limit * MEMORY_SLACK or samples[-1].get("memory_peak") is None:
         return True, f"uses {format_bytes(peak)}, with no cgroup limit"
     return None, "no evidence that the limit was removed"
@@ -397,11 +403,11 @@ class UsageMeasurement(Measurement):
             phase.now_s + OPEN_PHASE_SAMPLE_S if phase.until_s is None else phase.until_s - USE_BEFORE_END_S
         )
         limits_disk_rate = any(node_limits.disk_bytes_s for node_limits in limits.values())
-        timed = limits_disk_rate and last - first >= SPEED_S
-        if limits_disk_rate and not timed:
+        tests_disk_speed = limits_disk_rate and last - first >= SPEED_S
+        if limits_disk_rate and not tests_disk_speed:
             self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
-        self._run.at(first, partial(self._sample, limits, timed=timed))
-        if timed and last - first >= 2 * SPEED_S:
+        self._run.at(first, partial(self._sample, limits, timed=tests_disk_speed))
+        if tests_disk_speed and last - first >= 2 * SPEED_S:
             self._run.at(last - SPEED_S, partial(self._sample, limits))
         if last >= first:
             self._run.at(last, partial(self._sample, limits, timed=False))

@@ -41,7 +41,10 @@ def _events(index: JournalIndex, kind: str, node: str, start: float, end: float)
 
 
 def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent: str) -> ClaimResult:
-    """Require at least one event from each node, and that all events are verified."""
+    """Require at least one event from each node, and that all events are verified.
+
+    ``expected`` describes the fault's effect, and ``absent`` is the reason to give for a node without events.
+    """
     evidence = tuple(
         Evidence(f"disk of {node}", expected, event["why"], float(event["t"]), event["verified"])
         for node, events in by_node.items()
@@ -58,7 +61,7 @@ def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
 
 
 def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
-    """Return the times of the node's last start before the interval, and its first start after it."""
+    """Return the node's last start before the middle of a fault's interval, and its first start after it."""
     starts = _times(index, "started", node)
     middle = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
     before = max((t for t in starts if t < middle), default=-inf)
@@ -79,7 +82,11 @@ def _prove_operation(
 def _while_armed(
     index: JournalIndex, kind: str, node: str, interval: Interval
 ) -> tuple[list[StorageEvent], StorageEvent | None]:
-    """Return the events of a system call rule, and the event that reports the rule's removal."""
+    """Return the events of a system call rule, and the event that reports the rule's removal.
+
+    The events of this ``kind`` are the calls that the rule affected in the interval. The removal is None if
+    none was reported.
+    """
     start = change.done if (change := index.line.near(interval.start)) else interval.start
     removal = next(iter(_events(index, f"{kind}_end", node, start, inf)), None)
     since = change.at if change else start
@@ -141,6 +148,7 @@ def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: In
     ]
     if not results:
         return _prove_rule("crash_point", index, occurrence, interval)
+    # Disproved is worse than unverified, which is worse than confirmed.
     worst = min(results, key=lambda result: (False, None, True).index(result.effective))
     healed, why_left = all_healed([(result.healed, result.why_left) for result in results])
     return replace(

@@ -68,6 +68,7 @@ class StreamMeasurement(Measurement):
             if state := phase.state_of(occurrence).get(self.of):
                 active.add(key := (occurrence.name, repr(state)))
                 cut = self._cuts[key] = self._cuts.get(key) or self._register(occurrence.name, state, phase)
+                # The phase must fit the wait for packets in flight (``drained_s``) and two samples.
                 if phase.length_s > max(SETTLE_S, cut.drained_s - phase.now_s) + SETTLE_S + BEFORE_END_S:
                     for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
                         self._plan(cut, phase, end_s)
@@ -86,7 +87,9 @@ class StreamMeasurement(Measurement):
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
         """Schedule a series of connection samples, from the start of the phase until ``end_s``."""
+        # Begin once the cut has settled and earlier packets have arrived, but leave room for two samples.
         times = sample_times(min(max(phase.now_s + SETTLE_S, cut.drained_s), end_s - SETTLE_S), end_s)
+        # Convert the end of the phase from timeline seconds to journal time.
         phase_end = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
         sample = partial(self._sample, cut, PartitionTraffic(), nat, phase_end)

@@ -37,6 +37,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         for node in nodes
         if node in versions and node not in down
     }
+    # Per node, why its start does not count: a wipe or another upgrade came first. Empty otherwise.
     overlaps = {
         node: overtaken_upgrade(index, node, versions[node], (start, end), t) for node, t in starts.items()
     }
@@ -46,6 +47,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         for node, t in upgraded.items()
         for item in _wrong_starts(index, occurrence, node, versions[node], (t, end))
     ]
+    # A node that another fault keeps down is exempt, provided that some other node was upgraded.
     unreported = [node for node in nodes if node not in upgraded and not (upgraded and node in down)]
     checks = {node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start}
     refutations += [
@@ -204,6 +206,7 @@ def _verify_rollback(
     state = index.line.state(end + TOLERANCE_S).get("versions", {})
     times: dict[str, float | None] = {}
     for node in nodes:
+        # Unless another upgrade is still active, the node must return to the version of its first start.
         first = next(_starts(index, node, float("-inf"), float("inf")), None)
         expected = state.get(node, first.get("version") if first else None)
         if expected == versions.get(node):
@@ -227,6 +230,7 @@ def _verify_rollback(
     if not missing:
         return True, max((t for t in times.values() if t is not None), default=end), ""
     problem = f"the agent did not report the rollback of {names(missing)}"
+    # A missing report disproves the rollback only if the run went on for long enough.
     return (None if index.observed_until - end < GRACE_S else False), None, problem
 
 

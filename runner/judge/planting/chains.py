@@ -23,7 +23,7 @@ def _height(value: Any) -> float | None:
 
 
 def _progress(node: RecordedNode, counters: Collection[str]) -> dict[str, Any]:
-    """Return a node's current points, height and ``counters``."""
+    """Return the facts of a node that show its progress: [height, hash] points, height and ``counters``."""
     return {
         name: value
         for name, value in node.facts.items()
@@ -40,12 +40,14 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
     latest: dict[str, dict[str, Any]] = {}
     first: dict[str, Any] = {}
     for t, node in samples.replay(events, nodes):
+        # Before ``at``, keep each node's latest values. If there were none, take the first ones after it.
         if "facts" in node.entry and (t < at or not latest.keys() | first.keys()):
             for fact, value in _progress(node, counters).items():
                 if t < at:
                     latest.setdefault(fact, {})[node.name] = value
                 else:
                     first[fact] = value
+        # Also take the first value of a point that only appears later.
         elif t >= at and (changed_facts := node.entry.get("facts")):
             for fact in changed_facts.keys() - latest.keys() - first.keys():
                 if isinstance(changed_facts[fact], list | tuple) and is_point(changed_facts[fact]):
@@ -59,7 +61,11 @@ def _rank(value: Any) -> float:
 
 
 def _with_blocks(entry: Entry, change: Callable[[str, Blocks, str], Blocks]) -> Entry:
-    """Apply ``change(fact, blocks, key)`` to the new and the confirmed blocks of an entry."""
+    """Apply ``change(fact, blocks, key)`` to the new and the confirmed blocks of an entry.
+
+    ``entry`` is a node's entry in a sample, and ``key`` is "points" or "confirmed". Facts that are left
+    without blocks are dropped.
+    """
     for key in ("points", "confirmed"):
         if key in entry:
             blocks = {fact: new for fact, old in entry[key].items() if (new := change(fact, old, key))}
@@ -82,6 +88,8 @@ def _with_audit(
             for node in audits.keys() & nodes:
                 old = audits[node]
                 new = change(event["fact"], old["points"], "audit")
+                # Adjust the number of requested blocks, so that dropped ones do not look like missing
+                # responses.
                 requested = old.get("asked", 0) - len(old["points"]) + len(new)
                 audits[node] = old if new == old["points"] else {**old, "points": new, "asked": requested}
             if audits != event["nodes"]:
@@ -98,7 +106,11 @@ class Ceiling:
         self._ages: dict[str, tuple[float, float]] = {}
 
     def blocks(self, fact: str, blocks: Blocks, key: str) -> Blocks:
-        """Drop the blocks above the limit. A query for an old block reads the highest one instead."""
+        """Return a fact's blocks without those above its limit.
+
+        ``key`` is "points" for newly reported blocks. Other keys are queries for old blocks, which return the
+        block at the limit instead of the dropped ones.
+        """
         limit = self.limits.get(fact)
         if not isinstance(limit, list | tuple):
             return blocks
@@ -130,7 +142,11 @@ def stop(
     counters: Collection[str],
     layers: Sequence[Collection[str]] = (),
 ) -> Planted | NotPlanted:
-    """Keep the nodes from passing the highest block that any of them in their layer has at ``at``."""
+    """Plant a halt: keep the nodes from passing the highest block that their layer has at ``at``.
+
+    The samples, the final audit and the workloads are all changed. ``counters`` names further numeric facts
+    that rise with the chain.
+    """
     groups: dict[tuple[bool, ...], list[str]] = {}
     for node in nodes:
         groups.setdefault(tuple(node in layer for layer in layers), []).append(node)
@@ -191,9 +207,10 @@ class Rollback:
 
 
 def _lower(reported: list[Any], current: Any) -> list[Any]:
-    """Return the latest value below both the previous and the current one, or an empty list.
+    """Return, as a list of at most one, the latest value below both the previous and the current one.
 
-    If a numeric fact has no such value in ``reported``, use one less than the lower of the two.
+    ``reported`` holds a fact's earlier values. If a numeric fact has no such value, use one less than the
+    lower of the two.
     """
     upper_bound = min(_rank(reported[-1]), _rank(current)) if reported else 0
     earlier = [value for value in reported if _rank(value) < upper_bound][-1:]
@@ -216,11 +233,12 @@ def roll_back(
 
 
 def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Give every block that a node reports above its tips at ``at`` a hash of its own."""
+    """Plant a fork: give a different hash to each block that a node reports above its tips at ``at``."""
     tips = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
     forked: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
+        """Return the blocks with other hashes above the fact's tip; the same list if none changes."""
         if fact not in tips:
             return old
         new = [
@@ -235,6 +253,7 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
         return new
 
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        """Return the node's forked tips in one sample, and its entry with the forked blocks."""
         if t < at:
             return {}, state.entry
         current_tips = {fact: value for fact in tips if is_point(value := state.facts.get(fact))}

@@ -32,6 +32,7 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
     directory = _directory(events)
 
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        """Return one node's peer lists and peer count in a sample, without the disconnected node."""
         if reported := (state.entry.get("facts") or {}).get(ID_FACT):
             directory.add_id(state.name, reported)
         if not start <= t < end:
@@ -79,6 +80,7 @@ def _without_edges(
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
+        # A sample lists only the graphs that changed. None means that the graphs were not observed.
         graph = event.get("graph", {})
         recorded = (
             {}
@@ -86,6 +88,7 @@ def _without_edges(
             else recorded | {kind: edges for kind, edges in graph.items() if edges is not None}
         )
         is_cut = start <= event["t"] < end
+        # Rewrite the graphs when the disconnection begins or ends, and whenever they change during it.
         if recorded and (is_cut != was_cut or (is_cut and graph)):
             remaining = {
                 kind: [edge for edge in edges if not is_cut or node not in edge]

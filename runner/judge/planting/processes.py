@@ -81,6 +81,7 @@ def _next_running(events: Events, node: str, at: float) -> float | None:
                 changes.append((event["t"], False))
     changes.sort(key=lambda change: change[0])
     earlier_states = [is_running for t, is_running in changes if t <= at]
+    # A node without any recorded change is assumed to run throughout.
     runs_at_onset = earlier_states[-1] if earlier_states else not changes
     if runs_at_onset:
         return at if at <= last_sample else None
@@ -114,9 +115,12 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
             continue
         state.update(event)
         # Only the outage and the first sample after it change, and only where the node was observed.
-        if not (is_inside or is_silent) or state.answers is state.entry.get("answers") is None:
+        is_unobserved = state.answers is state.entry.get("answers") is None
+        if not (is_inside or is_silent) or is_unobserved:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
+        # Samples record only changes: restore the full state after the outage, and write the error at its
+        # start and in keyframes.
         if not is_inside:
             entries[node] = {
                 **state.entry,
@@ -131,7 +135,10 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
 
 
 def _without_process(events: Events, node: str, start: float, end: float) -> list[Event]:
-    """Show a node without processes in ``[start, end)``."""
+    """Return the events with a node's process samples showing no process in ``[start, end)``.
+
+    The node's clock and usage measurements in that time are dropped.
+    """
     result = list(events)
     recorded: dict[str, Any] = {}
     is_gone = False
@@ -140,6 +147,8 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
         if kind == "sample":
             keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
             recorded |= {key: event[key][node] for key in keys}
+            # Samples record only changes: write one when the outage begins or ends, and override those during
+            # it.
             if is_inside != is_gone or (is_inside and keys):
                 values = {"processes": "none", "born": None} if is_inside else recorded
                 states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}

@@ -27,7 +27,11 @@ class RecordedNode:
     _slow: set[str] = field(default_factory=set)
 
     def update(self, sample: Event) -> None:
-        """Apply a sample."""
+        """Apply a sample.
+
+        ``_slow`` tracks the facts that are polled less often than the samples, for which ``observed`` has a
+        poll time.
+        """
         self.answered_before = bool(self.answers)
         entry = self.entry = (sample.get("nodes") or {}).get(self.name) or {}
         if "facts" in entry:
@@ -58,6 +62,7 @@ def replay(events: Events, nodes: Collection[str]) -> Iterator[tuple[float, Reco
 
 def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
     """Return the events with ``edit`` applied to these nodes in every sample in which they respond."""
+    # Each node's recorded state, with the facts that the previous sample replaced.
     states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
     result = list(events)
     for index, event in enumerate(events):
@@ -92,6 +97,7 @@ def _with_facts(
     """
     if key and "facts" in entry:
         return {**entry, "facts": {**state.facts, **new_facts}}
+    # Other samples list only changes, so a planted value is written only when it differs from the last one.
     facts = dict(entry.get("facts") or {})
     facts.update({name: state.facts.get(name) for name in old_facts if name not in new_facts})
     for name, value in new_facts.items():

@@ -51,7 +51,11 @@ def _due(workload: Event, node: str, number: int) -> float:
 def _fail_requests(
     events: Events, loads: Mapping[str, Event], nodes: Collection[str], span: tuple[float, float], error: str
 ) -> list[Event]:
-    """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused."""
+    """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused.
+
+    The period is ``span``. The requests become refused if ``error`` is "refused"; otherwise their outcome
+    becomes unknown.
+    """
     result = list(events)
     failed: dict[str, Keys] = {name: {} for name in loads}
     for index, event in enumerate(events):
@@ -84,7 +88,11 @@ def _fail_requests(
 
 
 def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
-    """Return a ``found`` or ``read`` event without these keys."""
+    """Return a ``found`` or ``read`` event without the request numbers in ``keys``.
+
+    They are removed from the given ``fields`` and from the event's blocks. The same object is returned if
+    nothing changes.
+    """
 
     def keep(stream: str, number: int) -> bool:
         return number not in keys.get(stream, ())
@@ -125,6 +133,7 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
     A chain still accepts transactions, but includes none. Any other store lets its requests time out.
     """
     loads = declared(events)
+    # ``walks`` marks a workload that is read back from the blocks of a chain.
     stores = {name: workload for name, workload in loads.items() if not workload.get("walks")}
     result = _fail_requests(events, stores, nodes, (at, inf), "timeout") if stores else list(events)
     for name, workload in loads.items():
@@ -137,6 +146,7 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
             report["height"] for _, report in reports if report["t"] < at and report.get("height") is not None
         ]
         stored_later = _stored_after(workload, [event for _, event in reports], at)
+        # Remove the later writes from the read-back, and keep its height at the last one before the stall.
         for index, event in reports:
             if event["t"] >= at:
                 result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)

@@ -71,6 +71,7 @@ class ModelTimeline:
     def joins(self) -> dict[str, float]:
         """Return the time at which each waiting node was first started; infinite if it never was."""
         join_times = dict.fromkeys(self.waiting, inf)
+        # Go backwards, so that the earliest start overwrites the later ones.
         for change in reversed(self.changes if join_times else ()):
             started = (n for order in change.events if order.get("do") == "start" for n in order["nodes"])
             join_times |= dict.fromkeys(self.waiting.intersection(started), change.at)
@@ -80,6 +81,8 @@ class ModelTimeline:
         """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""
         nodes = set()
         for node, times in self._crash_points.items():
+            # Check the last crash point up to ``start``, and those in the range. A pause lasts as long as its
+            # rule.
             for t in times[max(0, bisect_right(times, start) - 1) : bisect_right(times, end)]:
                 rule = _pause_rule(self.state(t), node)
                 if rule and all(_pause_rule(state, node) == rule for state in self.states(t, start)):
@@ -121,6 +124,8 @@ class ModelTimeline:
         i = self.index(t)
         if i < 0 or not self.changes[i].state.get("cuts"):
             return False
+        # Cache each node's block number, and the parsed cuts. ``reach[1]`` holds the pairs of blocks that are
+        # cut.
         if i not in self._reach:
             reach = as_reach(self.changes[i].state["cuts"])
             self._reach[i] = block_of(reach), reach

@@ -32,6 +32,8 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.restarted(line.changes[index - 1].state if index else {}):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
+        # Split the state's period at each membership change. ``possible.lowest`` is empty until the first
+        # one.
         for start, stop in pairwise([change.at, *(t for t in times if change.at < t < end), end]):
             possible = line.membership.at(start)
             if _stopped(change) or change.state.get("cuts") or possible.lowest:
@@ -74,7 +76,11 @@ def _stopped(change: AppliedState) -> set[str]:
 def _without_quorum(
     change: AppliedState, participants: Participants, started: Sequence[str], possible: Members, quorum: float
 ) -> set[str]:
-    """Return the nodes that are stopped, or may lack two-way links to a quorum of the voting stake."""
+    """Return the nodes that are stopped, or may lack two-way links to a quorum of the voting stake.
+
+    Pending membership changes make several stakes ``possible``. Assume the worst: the lowest for the
+    reachable nodes, and the highest for the total.
+    """
     reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
     stopped = _stopped(change) | possible.away
     running = (node for node in started if node not in stopped)

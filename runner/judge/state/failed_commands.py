@@ -49,6 +49,7 @@ def failed_commands(
         if command == "start":  # a restart has no ``down`` event
             stopped = max([stopped, *(at for kind, at in node_events if kind == "exited" and at <= t)])
         since = _due(line, node, t if stopped == -inf else stopped)
+        # The stop may still take effect late, which must not count as a crash.
         if command == "stop":
             processes.doubt_next_kill(node, since)
         until = inf

@@ -28,6 +28,8 @@ class GraphBaselines:
     def add_sample(self, seen: Snapshot, nodes: tuple[str, ...]) -> None:
         """Record a sample (``seen``), after measuring the baseline of each fault that began before it."""
         baselines = self._memory.graph_baselines
+        # Faults get baselines only once the steady state has one, and only if they began after the latest
+        # baseline.
         for start, _ in self._memory.faults if baselines else ():
             if baselines[-1].t < start < seen.t:
                 # A sample from before a gap in the observations may show an earlier fault.
@@ -40,6 +42,7 @@ class GraphBaselines:
         """Measure the baseline of a steady state that was reached at ``t``."""
         steady = [snapshot for snapshot in self._recent if snapshot.t >= t - hold_s - 1e-6]
         self._measure(t, steady or list(self._recent)[-1:], nodes)
+        # From now on, only the few samples before each fault are needed.
         self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
 
     def _measure(self, t: float, samples: Sequence[Snapshot], nodes: tuple[str, ...]) -> None:
@@ -55,6 +58,7 @@ class GraphBaselines:
             if sampled_degrees := [
                 by_node for snapshot in samples if (by_node := _degrees(snapshot, kind, nodes)) is not None
             ]:
+                # Skip the computation if all samples are the same.
                 medians = (
                     sampled_degrees[0]
                     if all(by_node == sampled_degrees[0] for by_node in sampled_degrees)
@@ -99,6 +103,7 @@ def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str,
     members = frozenset(nodes)
     blocks, cut = [block & members for block in snapshot.reach[0]], snapshot.reach[1]
     degrees = dict.fromkeys(nodes, 0)
+    # A node's degree is the number of other nodes in the blocks that it reaches in both directions.
     for i, block in enumerate(blocks):
         linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
         degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))

@@ -42,6 +42,7 @@ class HealthyQuorums:
         """
         membership, busy_nodes = self._line.membership, frozenset[str]()
         start = membership.since(t)
+        # An activity that has begun also begins a new period, and so does its end.
         for occurrence in self._timeline.occurrences.values():
             if (
                 "activity" in occurrence.claims
@@ -58,11 +59,13 @@ class HealthyQuorums:
                     return QuorumPeriod(occurrence.start, since=occurrence.start)
                 busy_nodes = busy_nodes.union(occurrence.targets if end > t else ())
                 start = max(start, occurrence.start if end > t else end)
+        # Cache the quorum by everything that it depends on. The lengths change while a live run goes on.
         index = self._line.index(t)
         key = index, len(self._line.changes), membership.since(t), len(membership.times), busy_nodes
         if key not in self._periods:
             changes, possible = self._line.changes[: index + 1], membership.at(t)
             period = self._period(changes, possible, busy_nodes)
+            # Also note which nodes would be a quorum without the faults that only slow nodes down.
             if changes and not period.healthy:
                 unslowed = [*changes[:-1], self._without_slowdowns(changes)]
                 period = period._replace(slowed=self._period(unslowed, possible, busy_nodes).healthy)
@@ -93,6 +96,7 @@ class HealthyQuorums:
         while end > start:
             period = self.at(nextafter(end, -inf))
             longest_s = max(longest_s, end - max(period.start, start) if period.healthy else 0.0)
+            # Continue with the previous period, which ended at ``since``.
             end = period.since
         return longest_s
 
@@ -112,6 +116,7 @@ class HealthyQuorums:
         running = [node for node in started if node not in last.status()]
         links = _Links(state, self._baseline(changes))
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
+        # ``away`` nodes may have left. Those without any possible stake have certainly left.
         gone = {node for node in possible.away if not possible.highest[node]}
         # First assume the stakes that are worst for a candidate quorum, then those that are best for it.
         assumptions = [(True, possible.away, possible.lowest, possible.highest)]
@@ -126,6 +131,7 @@ class HealthyQuorums:
                     node: (voter_stakes if node in voting else other_stakes)[node] for node in voter_stakes
                 }
                 participants = self._participants.with_stakes(stakes)
+                # The stake must exceed the quorum by more than a rounding error.
                 needed = self._quorum * participants.stake(members) * (1 + 1e-9)
                 if running_stake(participants, clique) > needed:
                     healthy = tuple(member for member in running if member in clique)
@@ -209,6 +215,8 @@ class _Links:
         for node in nodes:
             key = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
             classes.setdefault(key, []).append(node)
+        # Nodes in the same blocks have the same links. If the links among them have a fault, keep only one
+        # node.
         groups = [
             members if self._is_unchanged(members[0], members[-1], self._sections) else members[:1]
             for members in classes.values()

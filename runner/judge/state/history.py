@@ -236,11 +236,13 @@ class History(Timeline):
         """Apply a sample and return its snapshot, preceded by an unobserved one if it ends a sampling gap."""
         t = float(event["t"])
         snapshots = []
+        # The unobserved snapshot is dated to the middle of the gap.
         if len(self._times) > 1 and (gap := t - self._times[-1]) > max(GAP * self.memory.sample_s, MIN_GAP_S):
             snapshots.append(self._unobserved_snapshot(t - gap / 2))
         self._times.append(t)
         self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
+        # ``looked`` holds the times of the previous and the latest sample.
         self.memory.looked = self.memory.looked[1], t
         if self.first_sample is None:
             self.first_sample = t
@@ -318,6 +320,7 @@ class History(Timeline):
         """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
         if event.get("reach"):
             self._reach = graph_algorithms.as_reach(event["reach"])
+        # ``swept`` is the time of the last reachability scan.
         cuts = [state.get("cuts") for state in self.line.states(float(event.get("swept", t)), t)]
         return None if any(state_cuts != cuts[0] for state_cuts in cuts) else self._reach
 
@@ -342,7 +345,10 @@ class History(Timeline):
         return statistics.median(gaps) if gaps else 0.5
 
     def _estimators(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
-        """Return the estimators of the network and of each layer, keyed like ``hindsight``."""
+        """Return the block interval estimators of the network and of each layer, by layer prefix and fact.
+
+        ``facts`` selects the facts; None means all.
+        """
         selected = None if facts is None else set(facts)
         return {
             memory.prefix + fact: estimator
@@ -352,7 +358,10 @@ class History(Timeline):
         }
 
     def interval_s(self) -> float | None:
-        """Return the block interval observed so far, or None if there were too few blocks."""
+        """Return the block interval observed so far, or None if there were too few blocks.
+
+        Each layer uses the first of ``CHAIN_FACTS`` that it has an estimator for. The slowest layer decides.
+        """
         chains = (
             map(memory.paces.get, CHAIN_FACTS) for memory in self.memory.by_layer.values() or (self.memory,)
         )

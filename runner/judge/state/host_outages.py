@@ -84,6 +84,7 @@ class UnlocatedNodes:
                 self._missing.setdefault(
                     node, (float(event["t"]), str(event.get("host")), str(event["text"]))
                 )
+        # The node is found once it has processes, or is reported by the host that had lost it.
         elif node in self._missing and (event.get("pids") or event.get("host") == self._missing[node][1]):
             del self._missing[node]
 

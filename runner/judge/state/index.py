@@ -279,6 +279,9 @@ class JournalIndex(Timeline):
 
         Samples contain only changed facts. A responding node always has some, so any fact confirms an
         unchanged version.
+
+        The version is recorded when it changes, and once more after each start of the node (from
+        ``_version_due`` on).
         """
         reports = self.reports.get(node)
         version = facts.get("version", reports[-1][1] if reports and facts else None)

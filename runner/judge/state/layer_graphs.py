@@ -33,6 +33,8 @@ class LayerGraphs:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
         if not self._trackers:
             return self._all_layers.update(nodes, facts, t)
+        # Peer lists that belong to a layer are resolved in each layer and then joined; the others among all
+        # nodes.
         lists = {
             list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))
         }

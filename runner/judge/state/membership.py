@@ -89,6 +89,7 @@ class Membership:
                 if change.done > last_success_sent or change.sent >= last_success_sent
             ]
             stakes = [change.stake for change in possible]
+            # Until a change has succeeded, the node may still have its original stake.
             stakes += [self._participants.stake([node])] if last_success_sent == -inf else []
             lowest[node], highest[node] = min(stakes), max(stakes)
             if any(change.leaves for change in possible):

@@ -68,12 +68,14 @@ class ParsedEntry(NamedTuple):
         toggled = [
             name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
         ]
+        # A node that reports no height of its own gets the height of its ``head``.
         if facts.get("height") is None:
             if changed and "head" in changed:
                 changed = _with_height(changed)
                 toggled += ["height"] if "head" in toggled else []
             if "head" in requested:
                 requested = {**requested, "height": requested["head"]}
+        # A routine entry only updates values, so that ``apply_sample`` can take its fast path.
         is_routine = (changed or points) and reason is None and not (toggled or requested)
         return cls(
             facts,
@@ -266,6 +268,7 @@ class NodeTracker:
                 view = self._with_model_status(t, view, commanded.get(name, "running"))
             views[name] = view
         self._memory.record(t, changes)
+        # Record the heights at which the sampler found block lists that hash chaining cannot explain.
         for fact, heights in (event.get("unchained") or {}).items():
             for ledgers in (
                 memory.ledgers for memory in self._memory.with_layers() if fact in memory.ledgers
@@ -281,6 +284,7 @@ class NodeTracker:
         """Update a node's view with its commanded status and readiness."""
         name = view.name
         status = self._status(name, t, commanded, view)
+        # Open or close the node's downtime. ``_away`` has the nodes that were not running at the last sample.
         if status != "running" or name in self._away:
             self._note_down(name, t, status)
         unready = self._unready.get(name)
@@ -294,6 +298,7 @@ class NodeTracker:
     ) -> NodeView:
         """Return a node's view with its entry applied, and append new values to ``changes``."""
         name, last_answers = old.name, self._responsive.get(old.name)
+        # An entry states whether the node responds only when that changes; ``...`` means unchanged.
         answers = last_answers if parsed.answers is ... else parsed.answers
         if last_answers is not True or not answers or self._starting:
             self._record_responsiveness(t, name, answers)
@@ -336,7 +341,7 @@ class NodeTracker:
         return not is_old and self._line.status(t, node) != "down"
 
     def _has_restarted_empty(self, node: str, t: float) -> bool:
-        """Return whether a node has restarted between its wipe and ``t``."""
+        """Return whether a node has restarted between the wipe of its disk and ``t``."""
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
     def _record_logged_values(self, t: float, event: SampleEvent) -> None:
@@ -382,7 +387,7 @@ class NodeTracker:
             visibility.silent.pop(node, None)
 
     def _record_responsiveness(self, t: float, node: str, answers: bool | None) -> None:
-        """Record whether a node responds."""
+        """Record whether a node responds. Its first response after a restart ends its ``starting`` status."""
         self._responsive[node] = answers
         if answers:
             self._answered.add(node)
@@ -406,11 +411,17 @@ class NodeTracker:
         return expected + self._usual_offsets.get(node, 0.0) - offset
 
     def _horizon(self, t: float) -> float:
-        """Return the time of the latest fault change whose effect a sample may already show."""
+        """Return the time up to which fault changes may already show in a sample dated ``t``.
+
+        Sampling takes time, so that is a little after ``t``, except up to the steady state, when there are no
+        faults.
+        """
         return t if t <= self._zero else t + BEFORE_S
 
     def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
+        # Combine the pauses at crash points, the nodes that may have left, and the model's statuses. "down"
+        # wins.
         commanded = dict.fromkeys(self._line.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused")
         if self._line.membership.times:
             commanded |= dict.fromkeys(self._line.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down")
@@ -458,16 +469,18 @@ class NodeTracker:
         if status != "paused":
             self._grace_used_s.pop(node, None)
         elif node not in self._commanded_out and node in self._grace_used_s:
+            # The node counts as paused for a margin before and after the pause, in which its process runs.
             self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - self._starting.get(node, -inf)
         self._commanded_out.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
-        """Check whether a response at ``t`` is from the node after its restart.
+        """Check whether a response at ``t`` shows that a node is back from its restart.
 
-        Samples are journaled later than they are taken. In earlier journals, only a ready node counts.
+        It does not if the old process has not exited yet, or if the sample was taken before the restart. In
+        journals without grace limits, the node must also have passed its readiness check.
         """
-        is_exempt = node in self._unready and node not in self._grace.limits
-        return not (is_exempt or node in self._awaiting_exit) and t >= self._starting.get(node, t)
+        awaits_readiness = node in self._unready and node not in self._grace.limits
+        return not (awaits_readiness or node in self._awaiting_exit) and t >= self._starting.get(node, t)
 
     def _note_down(self, node: str, t: float, status: str) -> None:
         """Open or close the node's interval of downtime when its status changes."""

@@ -90,6 +90,7 @@ class PeerDirectory:
             by_host = {entry.host, entry.host.partition(".")[0]} & self._names
         else:
             by_host = self._owners.get(entry.ip, set())
+        # Prefer the nodes that match both the ID and the host, then the ID, then the host.
         if candidates := by_id & by_host or by_id or by_host:
             return candidates if len(candidates) == 1 else None
         # An unknown address is an external peer, unless it is loopback or unspecified, which any node may

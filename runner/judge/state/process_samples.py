@@ -41,6 +41,7 @@ class ProcessSamples:
         return self._changes[-1][1].born if self._changes else None
 
     def __iter__(self) -> Iterator[ProcessSample]:
+        """Yield a sample for each of the host's sample times, repeating each change until the next one."""
         ends = [index for index, _ in self._changes[1:]] + [len(self.times)]
         for (start, sample), end in zip(self._changes, ends, strict=True):
             for t in self.times[start:end]:

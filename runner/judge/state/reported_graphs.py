@@ -40,6 +40,8 @@ class ReportedGraphTracker:
         self._learn_ids(nodes.values(), live)
         for name in names:
             if (graph := self._graph(name, live)) != (old := self._graphs.get(name)):
+                # Find the pairs in which ``a`` lists ``b``, but ``b`` has a list without ``a``, and keep
+                # since when.
                 lists, one_sided_since = graph.lists, old.one_sided if old else {}
                 one_sided_pairs = (
                     (a, b) for a, peers in lists.items() for b in peers if a not in lists.get(b, (a,))

@@ -62,12 +62,16 @@ class StartupGrace:
             self.judged[node] = began
 
     def excuses(self, node: str, began: float, t: float) -> bool:
-        """Return whether a grace that started at ``began`` covers ``t``. Record it if it is extended."""
+        """Return whether a node's start-up grace, which started at ``began``, still covers the time ``t``.
+
+        If that takes more than the default grace, record the period in ``memory.slow_starts``.
+        """
         if t - began <= STARTUP_GRACE_S:
             return True
         if t - began > self.limits.get(node, 0.0) or not self._needs_longer(node, t):
             return False
         spans = self._memory.slow_starts.setdefault(node, [])
+        # Extend the existing record of this start instead of adding another.
         if spans and spans[-1][0] == began:
             spans.pop()
         spans.append((began, t))

@@ -43,7 +43,11 @@ class StepTargets:
         self._rosters: dict[tuple[tuple[str, ...], ...], Roster] = {}
 
     def roster_at(self, t: float, begun: float, occurrence: str) -> Roster:
-        """Return the roster at ``t`` for a window whose fault, ``occurrence``, began at ``begun``."""
+        """Return the roster at ``t`` for a window whose fault, ``occurrence``, began at ``begun``.
+
+        The name of a repeating step selects only the judged occurrence if it is that step's. Otherwise it
+        selects the targets of all its occurrences that are relevant to the window.
+        """
         if not self._varying_steps:
             return self.roster
         judged = self._occurrences.get(occurrence)
@@ -53,6 +57,7 @@ class StepTargets:
         ]
         key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
         if key not in self._rosters:
+            # ``hits`` maps the names of steps, occurrences and sides to their nodes.
             hits = dict(self.roster.hits)
             for relevant in relevant_by_step:
                 hits |= targets_of(relevant[-1])
@@ -64,7 +69,10 @@ class StepTargets:
 
 
 def _relevant(repeats: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:
-    """Return a step's occurrences from the latest one at ``begun`` to the latest one at ``now``."""
+    """Return a step's occurrences from the latest one at ``begun`` to the latest one at ``now``.
+
+    ``repeats`` is sorted by start. At a time before all of them, the first one counts as the latest.
+    """
     first, last = (
         max(1, bisect_right(repeats, t, key=lambda occurrence: occurrence.start)) for t in (begun, now)
     )

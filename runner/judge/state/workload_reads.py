@@ -57,7 +57,11 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
 
 
 def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tuple[float, int, int]]:
-    """Yield the time, first number and size of groups of reads, which are sent on acknowledgement."""
+    """Group the reads of the requests ``first`` to ``last``, and yield (time, first number, size) of each.
+
+    A read is sent when its write is acknowledged, so that is its time. The report's time ``t`` is the upper
+    bound and the fallback.
+    """
     step = max(1, int(_STALE_BUCKET_S / stream.every))
     for number in range(first, last + 1, step):
         is_acknowledged = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
@@ -122,6 +126,7 @@ def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEven
 def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: float) -> None:
     """Record when writes were first seen, in ms since the workload began. 0 means not yet seen."""
     first_seen_ms = load.first_seen.setdefault(stream.number, array("I"))
+    # Pad the array with zeros, of four bytes each, up to the last of these writes.
     first_seen_ms.frombytes(bytes(4 * max(numbers.stop - len(first_seen_ms), 0)))
     if not all(first_seen_ms[numbers.start : numbers.stop]):
         seen_ms = max(1, round((t - load.at) * 1000))
@@ -181,6 +186,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
         reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
     )
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
+    # A node that scanned blocks but did not complete its read-back may have seen writes before the others.
     if any(
         read_back.heights and load.read_back.get(node) is not True for node, read_back in load.read.items()
     ):

@@ -95,8 +95,10 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
     """Record refused and unanswered requests by reason, then mark error responses and client failures."""
     causes = outcomes.get("causes") or {}
-    in_client = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
-    client_starts = {first for first, _ in in_client}
+    # The requests that failed in the client itself. Old journals (without ``audits``) do not distinguish
+    # them.
+    client_failures = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
+    client_starts = {first for first, _ in client_failures}
     for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
         for reason, numbers in (reasons or {}).items():
             for first, last in parse_ranges(numbers):
@@ -105,7 +107,10 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
                 _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
                     load.client_failure = reason
-    for code, ranges in ((ERROR, parse_ranges(causes.get("error_response", ""))), (CLIENT_FAILED, in_client)):
+    for code, ranges in (
+        (ERROR, parse_ranges(causes.get("error_response", ""))),
+        (CLIENT_FAILED, client_failures),
+    ):
         for first, last in ranges:
             check_due(stream, last, stream.heard)
             _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
@@ -160,6 +165,7 @@ def finalize(
         for occurrence in occurrences
     }
     for load in loads.values():
+        # ``whole`` marks a history that covers the whole journal.
         load.whole = True
         load.during = {
             fault: tally((stream, *span) for stream in load.streams.values())
@@ -185,5 +191,5 @@ def excuse(
 def record_baseline_period(
     loads: WorkloadHistories, occurrences: Iterable[Occurrence], begun: float | None
 ) -> None:
-    """Record the fault-free period before the first fault."""
+    """Store the fault-free period, from ``begun`` to the start of the first fault, in ``loads.calm``."""
     loads.calm = begun or -inf, min((occurrence.start for occurrence in occurrences), default=inf)
