@@ -48,7 +48,10 @@ Term = Operation | int | float | str
 
 @lru_cache(maxsize=1024)
 def parse(text: str) -> Operation | None:
-    """Parse an expression; return None if it contains no arithmetic."""
+    """Parse an expression; return None if it contains no arithmetic or is too long.
+
+    Comparisons alone are no arithmetic, because JMESPath evaluates them.
+    """
     term = _parse_term(text) if len(text) <= MAX_LENGTH else text
     has_arithmetic = any(
         isinstance(part, Operation) and not _COMPARISON.match(part.symbol) for part in terms(term)
@@ -101,6 +104,7 @@ def _parse_term(text: str) -> Term:
         if matches := list(pattern.finditer(top_level)):
             last = matches[-1]
             return Operation(last[0], _parse_term(text[: last.start()]), _parse_term(text[last.end() :]))
+    # The whole term is in parentheses, whose contents were masked with underscores.
     if re.fullmatch(r"\(_+\)", top_level):
         return _parse_term(text[1:-1])
     number = to_number(text)

@@ -58,6 +58,8 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
             and arithmetic.to_number(tree["value"]) is None
         ):
             yield f"{path} is not a number"
+    # A derived fact may read only known facts. Check each top-level field that the path needs, except
+    # variables.
     for name in [path.split(".")[0]] if tree is None else _required_fields(tree):
         if facts is not None and name not in (*facts, "null", "") and "$" not in name:
             yield (
@@ -77,6 +79,8 @@ def _required_fields(node: Any) -> Iterator[str]:
     # In ``a || b``, only the default ``b`` is required.
     elif node["type"] == "or_expression":
         yield from _required_fields(node["children"][1])
+    # A ``&field`` reference reads list items rather than the document, and ``not_null`` accepts missing
+    # fields.
     elif node["type"] != "expref" and node.get("value") != "not_null":
         # In a nested expression such as ``a.b``, only the first child reads the top level.
         for child in _children(node)[: 1 if node["type"] in _NESTING else None]:

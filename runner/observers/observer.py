@@ -126,12 +126,14 @@ _presets: dict[str, Observer] = {}
 def _bounded(value: Any) -> Any:
     """Limit a fact's size for the journal. Raises InvalidResponse for an invalid type or number."""
     if isinstance(value, str):
+        # A long string is truncated, unless it encodes a set.
         return value if len(value) > MAX_TEXT_LENGTH and fact_sets.members(value) else _truncate(value)
     if isinstance(value, _NUMBERS):  # includes bool
         if not (math.isfinite(value) and abs(value) < MAX_NUMBER):
             raise InvalidResponse("a number outside the supported range")
         return value
     if isinstance(value, list):
+        # A list is a block: [height, hash].
         return [_bounded(int(value[0])), _truncate(str(value[1]))]
     if value is None:
         return value

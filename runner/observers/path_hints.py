@@ -45,6 +45,7 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
 
 def nearest_series(selector: str, metrics: str) -> str:
     """Return the series in Prometheus text that resembles a selector most, or an empty string."""
+    # Metric name → the labels of its first series, in braces. Reversing lets the first one win.
     series = dict(reversed(re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)))
     name = nearest(re.split(r"[{.]", selector)[0], islice(series, _MAX_PATHS))
     return name and name + series[name]

@@ -84,11 +84,13 @@ class _Scrape:
     """The kept lines of a response."""
 
     def __init__(self, body: str) -> None:
+        """Parse Prometheus text into series by metric name, and note the families in ``# TYPE`` lines."""
         self._series: dict[str, list[tuple[Labels, str]]] = {}
         self._families = {_legacy_name(_unquoted(name)) for name in _TYPE.findall(body)}
         self._is_malformed = False
         for line in body.split("\n"):
             match = _LINE.match(line)
+            # The groups are the metric name, the text in braces, and the value. A series is (name, labels).
             if match and (series := _parse_series(match[1], match[2])):
                 self._series.setdefault(_legacy_name(series[0]), []).append((series[1], match[3]))
             elif line.strip() and not line.lstrip().startswith("#"):
@@ -116,9 +118,12 @@ class _Scrape:
         return True if (self._families or has_samples) and not self._is_malformed else None
 
     def near_miss(self, name: str, chosen: Labels, selectors: Collection[tuple[str, Labels]]) -> str:
-        """Return a series that an unmatched selector may have been meant to match, or an empty string.
+        """Return a series or metric name that an unmatched selector may be a misspelling of, or an empty
+        string.
 
-        A series that one of the query's ``selectors`` spells out is known to their author, so it is excluded.
+        The selector has the metric ``name`` and the labels ``chosen``. ``selectors`` has the (name, labels)
+        of all selectors in the query. A series that one of them spells out is known to their author, so it is
+        excluded.
         """
         # The metric exists, so look for a series with similar labels.
         if series := self._family_matches(name, {}):

@@ -32,7 +32,11 @@ class Sighting(NamedTuple):
 
     @property
     def bounds(self) -> tuple[float, float]:
-        """The interval for verdicts. A timestamp can only narrow it, so a wrong clock cannot hide a delay."""
+        """The earliest and the latest time at which the line was logged, as used for verdicts.
+
+        This is the interval in which the line appeared in the log. A timestamp inside that interval narrows
+        it to the timestamp's error. A timestamp never widens it, so a wrong clock cannot hide a delay.
+        """
         if self.stamp is None or not self.start <= self.stamp.t <= self.end:
             return self.start, self.end
         return max(self.start, self.t - self.error_s), min(self.end, self.t + self.error_s)
@@ -56,7 +60,10 @@ class Message:
         return node, t
 
     def set_sighting(self, node: str, sighting: Sighting) -> None:
-        """Add or replace a node's first sighting."""
+        """Add or replace a node's first sighting, and update when the message was first logged by any node.
+
+        That time lies between ``earliest`` and ``latest``: the minima of the nodes' interval starts and ends.
+        """
         is_additional = node not in self.sightings and bool(self.sightings)
         self.sightings[node], self.arrivals[node] = sighting, sighting.bounds
         # A replaced sighting may have been the earliest, so the bounds are then recomputed from all nodes.
@@ -89,9 +96,12 @@ class Arrivals:
                 self._by_id[message_id] = Message(message_id, start, end)
                 self._ordered.append(self._by_id[message_id])
             message = self._by_id[message_id]
+            # Keep only the node's earliest sighting. The first two fields of a sighting are its start and
+            # end.
             if node not in message.sightings or (start, end) < message.sightings[node][:2]:
                 message.set_sighting(node, Sighting(start, end, (stamps or {}).get(message_id)))
-        self._is_sorted, self._widest_s = False, max(self._widest_s, end - start)
+        self._is_sorted = False
+        self._widest_s = max(self._widest_s, end - start)  # the longest interval of any sighting
 
     def discard_stamps(self, nodes: Collection[str], since: float) -> None:
         """Ignore the timestamps in the lines that ``nodes`` logged from ``since`` on.
@@ -105,7 +115,7 @@ class Arrivals:
                     self._is_sorted = False
 
     def undated(self, since: float, until: float) -> list[Message]:
-        """Return the messages that may have been first logged before ``since`` or after ``until``.
+        """Return the messages whose first sighting is so imprecise that it spans ``since`` to ``until``.
 
         This happens if a log is read late. ``between`` selects by the latest possible time of a message,
         which is at most ``_widest_s`` after its earliest possible time.

@@ -71,7 +71,11 @@ class Available(Predicate, name="available", short="within"):
         return self.within.seconds(units)
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
-        """Collect the evidence of each workload and of the fact, unless there is no healthy quorum."""
+        """Collect the evidence of each workload and of the fact, while the fault model has a healthy quorum.
+
+        ``period.slowed`` has the nodes that would be a healthy quorum but for link, clock or resource faults.
+        An outage of theirs is a coverage gap. With neither kind of quorum, there is nothing to check.
+        """
         period = view.memory.quorum_at(view.now.t)
         if period.healthy:
             return self._examine_quorum(period, view)
@@ -89,7 +93,8 @@ class Available(Predicate, name="available", short="within"):
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         results = [self._served(load, period, view) for load in view.memory.loads.values()]
         results += [self._rose(self.fact, period, view)] if self.fact else []
-        # The quorum may not have existed, so an outage is only a coverage gap.
+        # After an unconfirmed membership change the quorum may not have existed, so an outage is only a
+        # coverage gap.
         if not period.is_certain:
             results = [
                 _gap(f"{result.counterexample}; {_UNCONFIRMED}", _CONFIRM)
@@ -100,33 +105,44 @@ class Available(Predicate, name="available", short="within"):
         return results or [_gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")]
 
     def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
-        """Check that the workload had an acknowledgement in the last ``within`` of the quorum period."""
+        """Check that the workload had an acknowledgement in the last ``within`` of the quorum period.
+
+        Requests must be sent to the quorum (``period.healthy``), but an acknowledgement from any node that
+        the quorum reaches (``period.connected``) counts.
+        """
         streams = [load.streams[node] for node in period.connected if node in load.streams]
         if not load.streams.keys() & {*period.healthy}:
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
             return _gap(text, "add the nodes to the workload's 'to'")
+        workload_start, request_interval_s, run_has_finished = load.at, load.every, load.whole
+        # Evaluate as of the latest time for which all responses are recorded.
         now = min(view.now.t, load.known_until(stream.node for stream in streams))
         # In a finished run, evaluate as of the workload's end, unless that was long ago.
-        if load.whole and now > load.stopped:
+        if run_has_finished and now > load.stopped:
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
-        within_s, start = self.within.seconds(view.units), max(period.start, load.at)
+        within_s, start = self.within.seconds(view.units), max(period.start, workload_start)
 
         def last_served(after: float) -> float | None:
             """Return the end of the last time slot since ``after`` with an acknowledgement, if any."""
-            first, last = (max(0, ceil((t - load.at) / SLOT_S)) for t in (after, now))
+            first, last = (max(0, ceil((t - workload_start) / SLOT_S)) for t in (after, now))
+            # ``served`` has one byte per slot, which is 1 if an acknowledgement arrived in that slot.
             slot = max(stream.served.rfind(1, first, last) for stream in streams)
-            return None if slot < 0 else load.at + (slot + 1) * SLOT_S
+            return None if slot < 0 else workload_start + (slot + 1) * SLOT_S
 
+        # A response just after the period began may have been decided before it, so it does not count.
         served_at = last_served(start + IN_FLIGHT_S)
-        if now - (served_at or start) > within_s:
-            return self._outage(load, period, (served_at or start, now), view)
+        outage_start = served_at or start
+        if now - outage_start > within_s:
+            return self._outage(load, period, (outage_start, now), view)
         if served_at is None:
+            # The period is too young for a violation, but the outage may have begun in earlier periods.
             long_outage_start = now - CHAINED * within_s
-            is_long = long_outage_start > load.at and last_served(long_outage_start) is None
+            is_long = long_outage_start > workload_start and last_served(long_outage_start) is None
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
-        if self._ends_undecided(period, now - served_at - load.every, view):
+        overdue_s = now - served_at - request_interval_s
+        if self._ends_undecided(period, overdue_s, view):
             return self._waiting(f"{load.name}: nothing was acknowledged", served_at, view)
         if load.register:
             # Reads alone are no service. A few failed writes show that writes were attempted.
@@ -138,36 +154,46 @@ class Available(Predicate, name="available", short="within"):
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
     ) -> Evidence:
-        """Blame an outage on the network, unless the load generator or its host can explain it."""
+        """Return a violation for an outage during ``span``, or a gap if the load generator or its host can
+        explain the outage.
+        """
         requests = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
         missing = "acknowledged write" if load.register else "acknowledgement"
         text = f"{_describe(period, view)}, but {load.name} had no {missing} from {view.at(span[0])} on"
         if not load.acknowledged:
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
-        # Too few requests were actually sent to prove an outage.
-        if requests.due - requests.missed < max(MIN_FAILURES, requests.missed):
-            return _gap(
-                f"{text}; only {requests.due - requests.missed} were sent and recorded", sending_remedy(load)
-            )
+        # An outage is proved only if several requests, and at least half of those due, were actually sent.
+        sent = requests.due - requests.missed
+        if sent < max(MIN_FAILURES, requests.missed):
+            return _gap(f"{text}; only {sent} were sent and recorded", sending_remedy(load))
         # CPU pressure explains timeouts, but not an outage in which half of the requests were rejected.
-        if (busy := load.busy_share(*span)) > BUSY and 2 * requests.rejected < requests.due:
-            text += f"; but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
+        if (cpu_pressure := load.busy_share(*span)) > BUSY and 2 * requests.rejected < requests.due:
+            text += (
+                f"; but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
+            )
             return _gap(text, MORE_CPU)
-        late_s = span[1] - span[0] - self.within.seconds(view.units)
-        return Evidence(counterexample=text, distance=late_s, unit="s", causes=(Cause(workload=load.name),))
+        excess_s = span[1] - span[0] - self.within.seconds(view.units)
+        return Evidence(counterexample=text, distance=excess_s, unit="s", causes=(Cause(workload=load.name),))
 
     def _rose(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
-        """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``."""
+        """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``.
+
+        ``period.healthy`` is the quorum, and ``period.connected`` adds the nodes that it reaches. Of a node's
+        rise, ``by`` is the increase, ``seen_s`` the time over which it was measured, and ``last`` the time of
+        the latest change.
+        """
         now, within_s = view.now.t, self.within.seconds(view.units)
-        lag_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
-        baseline_time = max(period.start + lag_s, now - within_s - lag_s)
+        observation_delay_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
+        # A value is observed with a delay. Look back that much further than ``within``, but not to a value
+        # that may be from before the period.
+        baseline_time = max(period.start + observation_delay_s, now - within_s - observation_delay_s)
         series = view.memory.series(fact)
         rises = {node: rise(series.get(node), now, baseline_time) for node in period.connected}
         rising = {node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.by > 0}
-        if leading := _beyond_quorum(series, rising, period, (baseline_time, now)):
-            interval, last_rise = view.memory.interval(fact), max(node_rise.last for node_rise in leading)
-            usual_s = lag_s + INTERVALS * (interval.rise_s if interval else 0.0)
-            if self._ends_undecided(period, now - last_rise - usual_s, view):
+        if new_maxima := _beyond_quorum(series, rising, period, (baseline_time, now)):
+            interval, last_rise = view.memory.interval(fact), max(node_rise.last for node_rise in new_maxima)
+            usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
+            if self._ends_undecided(period, now - last_rise - usual_pause_s, view):
                 return self._waiting(f"{fact} has not risen", last_rise, view)
             return self._met(f"{fact} rose", (), view)
         # The quorum has not been healthy for long enough to require a rise.
@@ -179,6 +205,8 @@ class Available(Predicate, name="available", short="within"):
         if rising:
             text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
             return _gap(text, "check 'progress' at the nodes of the quorum")
+        # Nothing rose. That is a violation only if a quorum node was observed for all of ``within``, and
+        # every quorum node that has reported the fact still does.
         observed_nodes = [
             node for node in period.healthy if (node_rise := rises[node]) and node_rise.seen_s >= within_s
         ]
@@ -191,9 +219,16 @@ class Available(Predicate, name="available", short="within"):
         return Evidence(counterexample=text, distance=now - baseline_time - within_s, unit="s")
 
     def _ends_undecided(self, period: QuorumPeriod, overdue_s: float, view: View) -> bool:
-        """Return whether a window closes during an outage, and was too short for any violation."""
-        is_short = view.now.t - period.start <= self.within.seconds(view.units)
-        return view.last and view.phase == "during" and is_short and overdue_s > RESOLUTION_S
+        """Return whether a ``during`` window closes in an outage that cannot have lasted ``within`` yet.
+
+        ``overdue_s`` is how long the next acknowledgement or rise is overdue. More than the time resolution
+        counts as an outage.
+        """
+        window_has_closed = view.last
+        period_is_too_short = view.now.t - period.start <= self.within.seconds(view.units)
+        return (
+            window_has_closed and view.phase == "during" and period_is_too_short and overdue_s > RESOLUTION_S
+        )
 
     def _waiting(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
         """Return pending evidence for an outage that has not lasted ``within`` yet.
@@ -246,6 +281,8 @@ class Available(Predicate, name="available", short="within"):
 def _was_healthy(view: View, start: float) -> bool:
     """Return whether some quorum has been healthy at all times from ``start`` on, inside the window."""
     period = view.memory.quorum_at(view.now.t)
+    # Walk back through the periods. The previous one ended at ``period.since``, so query the instant just
+    # before that.
     while period.healthy and period.since > start:
         period = view.memory.quorum_at(nextafter(period.since, -inf))
     return bool(period.healthy) and start >= view.since
@@ -254,12 +291,14 @@ def _was_healthy(view: View, start: float) -> bool:
 def _beyond_quorum(
     series: Mapping[str, Series[float]], rising: Mapping[str, Rise], period: QuorumPeriod, span: Span
 ) -> list[Rise]:
-    """Return the rises that pass the quorum's earlier values. A node that only catches up is no progress."""
-    earlier_values = (series[node].at(span[0]) for node in period.healthy if node in series)
+    """Return the rises that end above the highest value that the quorum had at the start of ``span``.
+
+    A node that only catches up with that value is no progress.
+    """
+    start, end = span
+    earlier_values = (series[node].at(start) for node in period.healthy if node in series)
     earlier_maximum = max((value for value in earlier_values if value is not None), default=-inf)
-    return [
-        node_rise for node, node_rise in rising.items() if (series[node].at(span[1]) or 0) > earlier_maximum
-    ]
+    return [node_rise for node, node_rise in rising.items() if (series[node].at(end) or 0) > earlier_maximum]
 
 
 def _describe(period: QuorumPeriod, view: View) -> str:

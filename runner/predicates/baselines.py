@@ -7,18 +7,19 @@ from runner.predicates.snapshot import GraphBaseline
 
 
 def graph_baseline(view: Instant) -> GraphBaseline | None:
-    """Return the graphs from before the judged fault, and before earlier faults that still affected them.
+    """Return the peer graphs with which the window's graphs are compared, or None if none were recorded.
 
-    A fault that outlasts the opening of the window is part of the baseline.
-
-    ``view.begun`` is the start of the fault, and ``view.since`` the start of the window. Only ``during`` and
-    ``after`` windows take earlier faults into account.
+    These are the last graphs recorded before the window's fault began, or else the first ones recorded. A
+    ``during`` or ``after`` window goes further back, to before earlier faults whose effects may still have
+    shown then. An earlier fault that was still active when the window opened is part of the baseline.
     """
-    baseline_time = view.begun
-    # Step back to the start of each earlier fault that overlaps this one or ended shortly before it.
-    for start, end in reversed(view.memory.faults) if view.phase in ("during", "after") else ():
-        if start < baseline_time and baseline_time - view.lately_s < end <= view.since:
-            baseline_time = start
+    fault_start, window_start, settling_s = view.begun, view.since, view.lately_s
+    baseline_time = fault_start
+    if view.phase in ("during", "after"):
+        for start, end in reversed(view.memory.faults):
+            # Step back over a fault that overlaps the baseline time, or that ended shortly before it.
+            if start < baseline_time and baseline_time - settling_s < end <= window_start:
+                baseline_time = start
     baselines = view.memory.graph_baselines
     return next(
         (baseline for baseline in reversed(baselines) if baseline.t <= baseline_time),

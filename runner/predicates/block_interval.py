@@ -54,7 +54,11 @@ class IntervalEstimator:
     _longest_gap_s: float | None = None
 
     def record(self, t: float, value: float) -> None:
-        """Record a value, such as a block height, that a node reported."""
+        """Record a value, such as a block height, that a node reported.
+
+        A value above the highest one so far (``top``) is a rise. It is appended as (time, gain) both to the
+        recent rises (``rises``) and to the longer history (``_run``).
+        """
         if self.top is None:
             self.top = value
         elif value > self.top:
@@ -72,7 +76,12 @@ class IntervalEstimator:
         return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
 
     def freeze(self, now: float) -> None:
-        """Freeze the block interval estimate, if it is reliable, so that faults cannot change it."""
+        """Freeze the block interval estimate (``learned``), if it is reliable, so that faults cannot change
+        it.
+
+        If no fault has begun yet (``disturbed``), also save the gaps between blocks so far for
+        ``longest_gap_s``, and clear its cached result.
+        """
         if self.learned is None and self.is_established(now):
             self.learned = self.interval()
         if not self.disturbed:
@@ -91,19 +100,27 @@ class IntervalEstimator:
         return self._longest_gap_s
 
     def longest_gap_in_run_s(self, sample_s: float) -> float:
-        """Return the longest gap of a Poisson process if the rises of the whole run resemble one, else 0."""
+        """Return the longest natural gap between blocks if the run's blocks came irregularly, else 0.
+
+        Unlike ``longest_gap_s``, this includes the blocks under faults, and assumes a Poisson process.
+        """
         gaps = _gaps(self._run)
-        return (1 + SPREADS) * _mean_s(gaps) if _longest_gap_s(gaps, sample_s, minimum=1) else 0.0
+        is_irregular = _longest_gap_s(gaps, sample_s, minimum=1) != 0
+        # The standard deviation of a Poisson process equals its mean.
+        return (1 + SPREADS) * _mean_s(gaps) if is_irregular else 0.0
 
     def interval(self) -> Interval | None:
-        """Estimate the block interval; return None if too few increases were seen."""
+        """Return the frozen block interval (``learned``), or estimate it from the recent rises.
+
+        Return None if too few rises were seen. ``disturbed`` means that faults have begun.
+        """
         if self.learned is not None:
             return self.learned
         if len(self.rises) <= MIN_GAPS or self.rises[-1][0] - self.rises[0][0] < MIN_SPAN_S:
             return None
-        # The first gap is often part of the start-up, and a rare jump of many heights is a catch-up.
-        gaps = _gaps(self.rises)
         # A gap is (seconds since the previous rise, heights gained).
+        gaps = _gaps(self.rises)
+        # A rare jump of several heights is a catch-up, so prefer the single steps if they are the majority.
         single_block_gaps = [gap for gap in gaps if gap[1] <= 1]
         gaps = single_block_gaps if 2 * len(single_block_gaps) > len(gaps) else gaps
         lengths = sorted(length for length, _ in gaps)
@@ -112,7 +129,8 @@ class IntervalEstimator:
             lengths.pop()
             if len(lengths) < MIN_GAPS_BESIDE_OUTLIER or sum(lengths) < MIN_SPAN_S:
                 return None
-        # Average the gaps that are close to the median.
+        # Average the gaps that are close to the median. Before the faults, the median is weighted by length,
+        # so that bursts do not shorten it. Under faults, that would favour the pauses that they cause.
         typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
         similar = [gap for gap in gaps if typical / SIMILAR <= gap[0] <= typical * SIMILAR]
         total_s = sum(length for length, _ in similar)
@@ -120,7 +138,10 @@ class IntervalEstimator:
 
 
 def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
-    """Return the time since the previous rise and the gain of each rise, leaving out the first gap."""
+    """Return the time since the previous rise and the gain of each rise.
+
+    The first gap is left out, because it is often part of the start-up.
+    """
     return [(t - previous_t, gain) for (previous_t, _), (t, gain) in pairwise(rises)][1:]
 
 
@@ -129,7 +150,8 @@ def _mean_s(gaps: Sequence[Gap]) -> float:
     cap_s = INTERVALS * median_high(length for length, _ in gaps)
     usual_gain = median_low(gain for _, gain in gaps)
     # A jump counts as at most four usual rises.
-    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(gain / usual_gain, 4) for _, gain in gaps)
+    rise_count = sum(min(gain / usual_gain, 4) for _, gain in gaps)
+    return sum(min(length, cap_s) for length, _ in gaps) / rise_count
 
 
 def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> float:
@@ -141,10 +163,14 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> flo
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
     mean_s, usual_gain = _mean_s(gaps), median_low(gain for _, gain in gaps)
+    # ``backlog`` is the number of rises that a halt left out. The early blocks that make up for them are no
+    # sign of an irregular chain.
     early_count, backlog = 0, 0.0
-    for length, gain in gaps:  # After a halt, blocks come early until the chain has caught up.
+    for length, gain in gaps:
+        # A gap is early if it is at least 30% shorter than usual for its gain, capped at four rises.
         is_early = length + sample_s <= 0.7 * mean_s * min(gain / usual_gain, 4)
         early_count += is_early and backlog <= 0
+        # The rises expected in this gap, less those that came. It is negative while the chain catches up.
         missed_rises = length / mean_s - gain / usual_gain
         if missed_rises > INTERVALS:
             backlog = missed_rises
@@ -152,10 +178,11 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> flo
             backlog += missed_rises
         else:
             backlog = 0.0
-    # Early and late mean at least 30% off the mean. Each kind must make up 3% of the gaps.
+    # A gap is late if it is at least 30% longer than usual. Early and late gaps must each make up 3%.
     late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
     if early_count < max(minimum, 0.03 * len(gaps)) or late_count < max(2, 0.03 * len(gaps)):
         return 0.0
+    # The single longest gap may be a hiccup, so it is left out of the standard deviation.
     return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])
 
 

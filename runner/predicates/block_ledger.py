@@ -67,17 +67,17 @@ class Ledger:
 
     @property
     def has_grown(self) -> bool:
-        """Whether any node's tip has moved, or there are only blocks read by height.
-
-        ``top`` is the greatest reported height, and ``before`` has an entry for each node whose tip has
-        moved.
-        """
-        return self.top > 0 and (
-            bool(self.before or self._reported_after_wipe) or len(set(self.tip.values())) != 1
-        )
+        """Whether the chain is above height 0, and is known to have grown during the run."""
+        # ``before`` has an entry for each node whose tip has moved, but a wipe removes that entry.
+        moved_or_wiped = bool(self.before or self._reported_after_wipe)
+        # Different tips show growth too. No tips at all mean that blocks were only read by height.
+        return self.top > 0 and (moved_or_wiped or len(set(self.tip.values())) != 1)
 
     def flush(self) -> None:
-        """Apply pending block reports to the per-node views ``latest`` and ``chain``."""
+        """Apply the queued block reports (``_fresh``) to each node's hashes by height.
+
+        ``latest`` has all of a node's hashes, and ``chain`` those on its current chain. They may be one dict.
+        """
         for nodes, blocks in self._fresh:
             for node in nodes:
                 latest, chain = self.latest[node], self.chain[node]
@@ -87,23 +87,25 @@ class Ledger:
         self._fresh.clear()
 
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
-        """Record a node's new blocks, including ``tip``. Return the blocks replaced, if any."""
+        """Record a node's new blocks, including ``tip``, as (height, hash). Return the blocks replaced, if
+        any.
+        """
         self.flush()
         old_tip = self.tip.get(node)
-        self._sides.pop(node, None)
+        self._sides.pop(node, None)  # the cached ID of the node's side of the recent forks
         replaced = self._add(t, node, points)
         if tip:
             self.tip[node] = tip
             if old_tip and tip != old_tip:
-                self.before[node] = t, old_tip[0]
+                self.before[node] = t, old_tip[0]  # when the tip moved, and its previous height
         lowest_replaced = min(block_height for block_height, _, _ in replaced) if replaced else None
         tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
-        self._follow(t, node, points, tip, old_tip, reorganised=lowest_replaced is not None or tip_fell)
+        is_reorg = lowest_replaced is not None or tip_fell
+        self._follow(t, node, points, tip, old_tip, reorganised=is_reorg)
         # After a reorg, record its range of heights and forget the blocks above the new tip.
-        if tip and (lowest_replaced is not None or tip_fell):
-            self.rewrites.setdefault(node, []).append(
-                (tip[0] + 1 if lowest_replaced is None else lowest_replaced, tip[0])
-            )
+        if tip and is_reorg:
+            lowest_changed = tip[0] + 1 if lowest_replaced is None else lowest_replaced
+            self.rewrites.setdefault(node, []).append((lowest_changed, tip[0]))
             latest = self.latest[node]
             for height in [block_height for block_height in latest if block_height > tip[0]]:
                 del latest[height]
@@ -141,33 +143,36 @@ class Ledger:
         return len(points) == 1 or len(dict(points)) == len(points)
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
-        """Return the nodes whose chains the blocks from height ``lowest`` certainly extend.
+        """Return the nodes whose chains are certainly just extended by new blocks from ``lowest`` to ``tip``.
 
         ``_parted`` has the nodes with earlier blocks that may no longer be on their chain, and ``forked`` the
-        heights with more than one hash.
+        heights with more than one hash. A tip is (height, hash).
         """
         old_tips = set(map(self.tip.get, nodes))
-        all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
+        all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
         by_hash = self.reports.get(tip[0])
-        is_fork = bool(by_hash) and tip[1] not in (by_hash or ())
-        if not self.forked and not is_fork:
-            if all_extend and self._parted.isdisjoint(nodes):
+        tip_opens_fork = bool(by_hash) and tip[1] not in (by_hash or ())
+        # Without any fork, it is enough that a node's old tip is below the new blocks.
+        if not self.forked and not tip_opens_fork:
+            if all_tips_are_lower and self._parted.isdisjoint(nodes):
                 return nodes
             return [
                 node
                 for node in nodes
                 if node in self.tip and node not in self._parted and self.tip[node][0] < lowest
             ]
-        # Invalidation depends on node order, so batch either all nodes or none.
-        if not all_extend or self._is_disputed(nodes, tip):
+        # With forks, a report can invalidate the hashes of earlier reporters. That depends on the order of
+        # the nodes, so return either all of them or none.
+        if not all_tips_are_lower or self._is_disputed(nodes, tip):
             return ()
+        # Only a node that skipped heights is suspected of having switched forks.
         if all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in old_tips):
             return nodes
         self.flush()
         for node in nodes:
             chain, old_tip = self.chain[node], self.tip[node]
             # The node skipped heights, so it may have switched sides at a fork within its known chain.
-            if old_tip[0] + 1 < lowest and chain and (is_fork or self.forked[-1] >= next(iter(chain))):
+            if old_tip[0] + 1 < lowest and chain and (tip_opens_fork or self.forked[-1] >= next(iter(chain))):
                 return ()
         return nodes
 
@@ -207,7 +212,11 @@ class Ledger:
         return self._known_sides.setdefault((side, height, digest), len(self._known_sides) + 1)
 
     def _take_side(self, nodes: Iterable[str], height: int, digest: str) -> None:
-        """Record which side of a fork the nodes that reported this hash are on."""
+        """Update the cached side IDs of nodes that reported this hash at a forked height.
+
+        Nodes have the same side ID if they have the same hashes at forked heights. A node without a cached ID
+        gets one on demand.
+        """
         sides = self._sides
         sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
 
@@ -222,11 +231,13 @@ class Ledger:
             by_hash = self.reports.setdefault(height, {})
             reporters = self._reporters(by_hash, height, digest)
             reporters.update(report_times)
+            # The height is forked, so record which side these nodes are on.
             if len(by_hash) > 1:
                 self._take_side(nodes, height, digest)
             for node in self._reported_after_wipe.keys() & report_times.keys():
                 self._reported_after_wipe[node].add(height)
         self._fresh.append((nodes, dict(points)))
+        # For speed, nodes with the same previous height share one entry. Usually that is all of them.
         entry_by_old_height = {height: (t, height) for height, _ in {self.tip[node] for node in nodes}}
         if len(entry_by_old_height) == 1:
             self.before.update(dict.fromkeys(nodes, *entry_by_old_height.values()))
@@ -276,6 +287,7 @@ class Ledger:
         remaining = among & self.latest.keys()
         for height in sorted(self.reports, reverse=True):
             reporters = among & set().union(*self.reports[height].values())
+            # A wiped node counts only at the heights that it has reported since the wipe.
             eligible = {
                 node
                 for node in reporters & remaining
@@ -301,14 +313,19 @@ class Ledger:
         *,
         reorganised: bool,
     ) -> None:
-        """Update the node's current chain, discarding hashes that may no longer be part of it."""
+        """Add a report's blocks to the node's current chain, discarding hashes that may no longer be on it.
+
+        ``self.chain[node]`` is the same dict as ``self.latest[node]``, which already has the new blocks,
+        until hashes are first discarded. ``_parted`` has the nodes at which that has happened.
+        """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
         skipped_heights = old_tip is not None and tip is not None and old_tip[0] + 1 < lowest
         if chain and (
             reorganised or (old_tip and skipped_heights and self._may_have_moved(chain, old_tip[0], lowest))
         ):
-            # The depth of the reorg is unknown.
+            # The node had a reorg, or may have switched forks in the heights that it skipped. The depth is
+            # unknown, so no earlier hash can be trusted.
             chain = self.chain[node] = {}
             self._parted.add(node)
         if chain is not self.latest[node]:
@@ -323,17 +340,23 @@ class Ledger:
         That needs a fork within its known chain. It may then have switched if some node had already reached
         the new height, or if its chain has neither of the last two forked heights below the old one.
         """
-        if not self.forked or self.forked[-1] < next(iter(chain)):
+        if not self.forked:
             return False
-        return new_height <= self.top or not any(
+        last_fork_height, first_known_height = self.forked[-1], next(iter(chain))
+        if last_fork_height < first_known_height:
+            return False
+        was_already_reached = new_height <= self.top
+        return was_already_reached or not any(
             fork_height in chain and fork_height < old_height for fork_height in self.forked[-2:]
         )
 
     def _invalidate_ancestors(self, node: str, tip: Point) -> None:
-        """Invalidate the ancestors of a tip if its reporters disagree on them.
+        """Discard the hashes below a tip from its reporters' current chains, if they disagree on those
+        hashes.
 
         Equal hashes imply equal ancestors. A disagreement means that some nodes had a reorg, but not which
-        ones.
+        ones. Such a tip is ``disputed``. ``node`` has just reported it, and is compared with a few earlier
+        reporters.
         """
         height, digest = tip
         reporters = self.reports[height][digest]
@@ -341,7 +364,7 @@ class Ledger:
             other for other in reporters if other != node and self.chain.get(other, {}).get(height) == digest
         )
         if tip in self.disputed:
-            # The earlier reporters were invalidated when the tip became disputed.
+            # The earlier reporters were handled when the tip became disputed. The time 0.0 is not used.
             reporters = {node: 0.0}
         elif not any(self._differ(node, other, height) for other in islice(witnesses, WITNESSES)):
             return
@@ -366,7 +389,12 @@ class Ledger:
         return False
 
     def fork_depth(self, node: str, among: Collection[str]) -> Depth:
-        """Return the bounds on the length of the shorter branch, if the node is on a fork with others."""
+        """Return bounds on the length of the shorter branch, if the node has forked from others in ``among``.
+
+        The fork is the lowest height at which one of those nodes (a rival) has another hash on its current
+        chain. The branches are at least as long as from that height up, and at most as long as from the last
+        common block up. Without a fork, the depth is 0.
+        """
         self.flush()
         chain = self.chain.get(node, {}) if node in self.tip else {}
         for height in sorted(fork_height for fork_height in self.forked if fork_height in chain):
@@ -377,7 +405,7 @@ class Ledger:
                 if rivals := [other for other in reporters if self.chain[other].get(height) == digest]:
                     shorter_tip = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
                     ancestor = self._common_height(node, rivals[:WITNESSES], height)
-                    # Heights are slots here, and the empty ones do not count towards the depth.
+                    # On a chain with empty slots, count only the slots that have a block.
                     if EMPTY in chain.values():
                         rival = max(rivals, key=self.tip.__getitem__)
                         branch_lengths = [
@@ -406,7 +434,10 @@ class Ledger:
         return Depth(min_depth, max(min_depth, tip - ancestor - sum(is_empty_by_height.values())))
 
     def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
-        """Return the greatest height under ``below`` at which the node and another had the same block."""
+        """Return the greatest height under ``below`` at which the node shares a block with one of ``others``.
+
+        Return -1 if there is none.
+        """
         latest = self.latest[node]
         lower_heights = sorted(
             (height for height in latest if height < below and latest[height] != EMPTY), reverse=True
@@ -428,9 +459,11 @@ class Ledger:
         return next((h for h in common if not chain_a[h] == chain_b[h] == EMPTY), None)
 
     def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
-        """Check whether a reorg of both nodes after the sample at ``since`` explains a conflict.
+        """Return whether two nodes may differ at a height only because both had a reorg since the last
+        sample.
 
-        It does if the conflict is new, and the node with the older hash has moved to a higher tip since.
+        ``since`` is the time of that sample. One node must have reported its hash by then, and the other
+        later. The first must have moved to a higher tip since, so that its hash may be outdated.
         """
         reports = self._conflict(a, b, height)
         if not reports:
@@ -438,10 +471,11 @@ class Ledger:
         (first_time, first_reporter), (second_time, _) = reports
         if not first_time <= since < second_time:
             return False
+        # ``before`` has (time of the last change of the tip, previous height) by node.
         tip_changed_at = self.before.get(first_reporter, (since, 0))[0]
         if tip_changed_at <= since or self.tip[first_reporter][0] <= height:
             return False
-        # A conflict that both nodes had reported by ``since`` shows that the fork is not new.
+        # A conflict whose second hash was reported by ``since`` shows that the fork is not new.
         recent_conflicts = (self._conflict(a, b, fork_height) for fork_height in self.forked[-FORKS:])
         return not any(conflict and conflict[1][0] <= since for conflict in recent_conflicts)
 
@@ -472,7 +506,11 @@ class Ledger:
         return height if reported_empty_at >= since else None
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
-        """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""
+        """Return a node's chain at ``tip``, for comparison with other nodes within ``lag`` heights.
+
+        If the tip advanced after the previous sample (``since``), by at most ``MAX_SKIPPED``, the result also
+        has the previous height. Chains that grow fast are compared at that height.
+        """
         self.flush()
         advanced_at, previous_height = self.before.get(node, (since, 0))
         advanced_recently = advanced_at > since and tip[0] - MAX_SKIPPED <= previous_height <= tip[0]

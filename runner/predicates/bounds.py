@@ -62,6 +62,8 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
     """Compare a fact, or the degree in the graph, with the bound at each of the nodes."""
     if bound.fact != "degree":
         results = {node: examine_fact(view, node, bound) for node in nodes}
+        # Facts from log lines can also show a violation between two samples. That does not work for a share
+        # such as 'exactly 1', which counts the nodes at one instant.
         if view.memory.logged and not parse_share(share).is_capped:
             results |= _between_samples(view, bound, nodes)
     elif (neighbors := adjacency(view, graph)) is not None:
@@ -82,16 +84,19 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
 def _between_samples(
     view: View, bound: Bound, nodes: tuple[str, ...]
 ) -> dict[str, tuple[NodeEvidence, float]]:
-    """Return the nodes that broke an invariant in a log line since the previous sample.
+    """Return each node's first failure of the bound in the lines that it logged since the previous sample.
 
-    ``memory.looked[0]`` is the time of the previous sample, which must lie inside the window.
-    ``memory.logged`` has the facts of each node's log lines since then.
+    ``memory.logged`` has the facts of those lines by node. They count only in ``during`` and ``always``, and
+    only if the previous sample was already inside the window.
     """
-    if view.phase not in ("during", "always") or view.memory.looked[0] < view.span_start:
+    previous_sample_t = view.memory.looked[0]
+    if view.phase not in ("during", "always") or previous_sample_t < view.span_start:
         return {}
-    failure, results = Observed.MATCH if view.negated else Observed.MISMATCH, {}
+    failure = Observed.MATCH if view.negated else Observed.MISMATCH
+    results = {}
     for node in (node for node in nodes if node in view.memory.logged):
         values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
+        # A bound without an operator, such as ``synced``, applies only to booleans.
         comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
         line_results = (examine_value(view, bound, value) for value in comparable)
         # A result is ((outcome, description), distance).
@@ -109,6 +114,7 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     """Compare the component count, diameter or edge connectivity of the targets' subgraph with the bound."""
     if not targets:
         return Evidence(nodes={})
+    # The component count needs only the components, and the other two facts need only the edges.
     edges, parts = (
         (None, components(view, graph)) if bound.fact == "components" else (edges_of(view, graph), ())
     )
@@ -116,6 +122,7 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
         return GRAPH_UNOBSERVED
     target_set = set(targets)
     groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
+    # Start with the component count, and replace it if another fact is asked for.
     value: int | None = len(groups)
     detail = sizes(groups) if groups else ""
     if bound.fact == "diameter":

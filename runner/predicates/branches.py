@@ -45,18 +45,19 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
     highest_tip = max(tips.values(), default=None)
     linked = {node for node, tip in tips.items() if tip == highest_tip}
-    below_height = sorted(tips.keys() - linked, key=tips.__getitem__)
+    # The nodes with other tips, lowest first. If there are none, the scan below is skipped.
+    not_yet_reached = sorted(tips.keys() - linked, key=tips.__getitem__)
     ledger.flush()
     branches: dict[str, Branch] = {}
     unlinked: set[str] = set()
-    for height in sorted(ledger.reports, reverse=True) if below_height else ():
+    for height in sorted(ledger.reports, reverse=True) if not_yet_reached else ():
         # A node joins the search when the scan has come down to its tip.
-        while below_height and tips[below_height[-1]][0] >= height:
-            unlinked.add(below_height[-1])
-            branches[below_height.pop()] = Branch()
+        while not_yet_reached and tips[not_yet_reached[-1]][0] >= height:
+            unlinked.add(not_yet_reached[-1])
+            branches[not_yet_reached.pop()] = Branch()
         if unlinked:
             _visit(ledger, height, linked, unlinked, branches)
-        elif not below_height:
+        elif not not_yet_reached:
             break
     return {node: branch for node, branch in branches.items() if branch.blocks}
 
@@ -103,6 +104,8 @@ def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: fl
     }
     if not bases:
         return {}
+    # A fork's depth is the length of its shorter side. A node's own side reaches at most from the lowest base
+    # to its tip, and the other side is at most the longest branch.
     lowest_base, longest_branch = (
         min(bases.values()),
         max(ledger.tip[node][0] - base for node, base in bases.items()),
@@ -127,10 +130,11 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     Return the first such range of heights by node. A later common block does not close the gap, because one
     side may have abandoned its blocks in between.
     """
-    # Sets of nodes are bit masks, for speed.
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
+    # Sets of nodes are bit masks, for speed. ``heights`` gets (height, its reporters) in ascending order.
     all_bits, heights = (1 << len(bits)) - 1, []
     for height in sorted(ledger.reports):
+        # The reporters of the first block at this height. An empty slot is not a block.
         reporters = next(
             (
                 block_reporters
@@ -147,7 +151,9 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     recorded_bits = 0
     for start, (_, reporter_bits) in enumerate(heights):
         # A height that all nodes reported cannot start parallel runs.
-        for run in () if reporter_bits == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
+        if reporter_bits == all_bits:
+            continue
+        for run in _parallel(heights[start : start + MAX_RUN], longest):
             if new_bits := run.nodes & ~recorded_bits:
                 runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new_bits}
                 recorded_bits |= new_bits
@@ -179,6 +185,7 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
             break
         for other in runs:
             shorter, longer = sorted((run.blocks, other.blocks))
+            # The runs must overlap in height, and the run that has just grown must be the shorter one.
             if (
                 longer > longest
                 and shorter >= RIVAL_BLOCKS
@@ -197,6 +204,7 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
     Conflicts that were known before ``since`` are ignored. The nodes in ``fallen`` are known to have replaced
     blocks, so only their replacements are compared.
     """
+    # ``unchained`` marks a chain whose hashes do not commit to their ancestors, so the rule does not hold.
     if ledger.unchained or not ledger.forked:
         return
     ledger.flush()
@@ -204,6 +212,8 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
         by_hash = ledger.reports[height]
         report_counts = Counter(node for reporters in by_hash.values() for node in reporters)
         latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
+        # Each node's latest block at this height. A node in ``fallen`` counts only if it has reported more
+        # than one hash here, so that its latest is the replacement.
         hash_by_node = {
             node: digest
             for node, digest in latest.items()
@@ -211,6 +221,7 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
         }
         if all(by_hash[digest][node] < since for node, digest in hash_by_node.items()):
             continue
+        # Look among the most recent heights for a block whose reporters differ at the forked height.
         for later_height in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
             for digest, reporters in ledger.reports.get(later_height, {}).items():
                 sharing_nodes = [node for node in reporters if node in hash_by_node]

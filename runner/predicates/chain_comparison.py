@@ -54,6 +54,7 @@ class ChainComparison:
         The result lists the nodes that disagree (``nodes``), and among them those on another chain
         (``rivals``). ``needs_all`` means that every node must agree.
         """
+        # The size of an agreeing group is the number of compared nodes less those that disagree.
         best = disagreement = self._with_highest(tips, needs_all=needs_all)
         # While the rivals outnumber the best agreeing group, look for a larger group among them.
         while len(disagreement.rivals) > len(tips) - len(best.nodes):
@@ -76,6 +77,7 @@ class ChainComparison:
         if len(set(tips.values())) == 1:
             return disagreement
         highest = max(height for height, _ in tips.values())
+        # A node with an older response is measured against the highest tip at the time of that response.
         highest_when_polled = time_alignment.earlier_tops(self.view, self.counter, tips)
         lags = {
             node: int(min(highest, highest_when_polled.get(node, highest))) - height
@@ -95,6 +97,8 @@ class ChainComparison:
                 node: (Observed.MISMATCH, text) for node, text in disagreement.behind.items()
             }
             disagreement.distance, disagreement.unit = float(max(lags.values()) - self.lag), "heights"
+            # A lagging node already fails, but it may also be on another chain. That matters if a fork is
+            # known, or if a part of the nodes is enough to pass.
             if self.ledger.forked or not needs_all:
                 self._compare_late_nodes(
                     lagging, sorted(main.nodes, key=tips.__getitem__), disagreement, needs_all
@@ -103,18 +107,22 @@ class ChainComparison:
 
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
-        ledger, since = self.ledger, self.view.memory.looked[0]
+        ledger, previous_sample_t = self.ledger, self.view.memory.looked[0]
         main, *others = branches(
-            {node: ledger.reported_chain(node, tip, self.lag, since) for node, tip in tips.items()}
+            {
+                node: ledger.reported_chain(node, tip, self.lag, previous_sample_t)
+                for node, tip in tips.items()
+            }
         )
         lowest_comparable = min(height for height, _ in tips.values()) - self.lag
         for branch in others:
             height = main.fork(branch)
+            # Without a recent height with two different hashes, look for a slot that only one side filled.
             if height is None or height < lowest_comparable:
                 height = self._slot_conflict(main, branch)
             if height is None:
                 disagreement.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
-            elif ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, since):
+            elif ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, previous_sample_t):
                 reason = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
                 disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, reason))
             else:
@@ -130,7 +138,11 @@ class ChainComparison:
     def _compare_late_nodes(
         self, tips: Mapping[str, Point], main: Sequence[str], disagreement: Disagreement, needs_all: bool
     ) -> None:
-        """Mark the lagging nodes that are on another chain than the last node of ``main``, or may be."""
+        """Mark the lagging nodes that have forked from the leading group, or cannot be compared with it.
+
+        ``tips`` has the lagging nodes, and ``main`` the leading group in ascending order of height. Nodes
+        with the same tip are compared once, with the highest node of ``main``.
+        """
         by_tip: dict[Point, list[str]] = {}
         for node, tip in tips.items():
             by_tip.setdefault(tip, []).append(node)
@@ -149,14 +161,19 @@ class ChainComparison:
                     leader_block,
                 )
             elif height is None or height < tip[0] - self.lag:
+                # They have no recent height in common with the leader, so they may be on another chain.
                 unlinked += nodes
-        if len(unlinked) > len(main) and not needs_all:  # the highest tip may be an outlier's
+        # If these nodes outnumber the leading group, its tip may be an outlier's, so their lag proves
+        # nothing.
+        if len(unlinked) > len(main) and not needs_all:
             disagreement.nodes |= dict.fromkeys(unlinked, self._incomparable())
 
     def _compare_older_blocks(self, tips: Mapping[str, Point], disagreement: Disagreement) -> None:
-        """Mark nodes that have the same tip but different older blocks.
+        """Mark nodes that agree on the tip but have different older blocks.
 
-        This can only happen on a chain whose hashes do not commit to their ancestors.
+        This can only happen on a chain whose hashes do not commit to their ancestors. ``ledger.unchained``
+        has the heights at which that was seen. A difference is a fork if the nodes certainly still have those
+        blocks, and a gap if a reorg may have replaced them.
         """
         if self.ledger.unchained:
             self.ledger.flush()
@@ -176,7 +193,7 @@ class ChainComparison:
                 majority_hash = counts.most_common(1)[0][0]
                 differing = [node for node, digest in retained.items() if digest != majority_hash]
                 self._add_fork(disagreement, height, differing, retained, majority_hash)
-                disagreement.distance += len(differing) * (disagreement.unit == "nodes")
+                disagreement.distance += len(differing) if disagreement.unit == "nodes" else 0
             elif len({digest for node, digest in hashes.items() if retention[node] != "replaced"}) > 1:
                 reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
                 uncertain |= {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
@@ -185,7 +202,8 @@ class ChainComparison:
     def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
         """Determine whether a node still has the hash that it last listed for a height.
 
-        A reorg after the height left the list replaced it only if the reorg reached the end of the list.
+        Nodes list only their most recent blocks. If a reorg happens after the height has left that list, the
+        block counts as replaced if the reorg changed the whole list, and as unknown otherwise.
         """
         ledger, list_length = self.ledger, self.ledger.unchained[height]
         if height > ledger.tip.get(node, (-1, ""))[0]:
@@ -196,7 +214,9 @@ class ChainComparison:
                 reorg_depths.clear()
             else:
                 reorg_depths.append(tip - lowest_replaced + 1)
-        return "kept" if not reorg_depths else "replaced" if max(reorg_depths) >= list_length else "unknown"
+        if not reorg_depths:
+            return "kept"
+        return "replaced" if max(reorg_depths) >= list_length else "unknown"
 
     def _add_fork(
         self,

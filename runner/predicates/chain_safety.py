@@ -53,7 +53,11 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
 
 
 def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
-    """Return the caveat for a claim about the whole run whose hashes were not read again at the end."""
+    """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again.
+
+    ``memory.audited`` has the facts that were read again, and ``memory.audits`` is false for a journal from
+    before final audits existed.
+    """
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
         return ()
     reason = "it has no query by $height" if view.memory.audits else "the journal is from an earlier version"
@@ -158,6 +162,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
             node: canonical(value) if isinstance(value, str) else str(value) for node, value in values.items()
         }
         if len(set(texts.values())) > 1:
+            # A response from before the value changed at another node is a gap, and is left out of the
+            # comparison.
             disagreement.nodes = time_alignment.superseded(view, self.fact, values)
             texts = {node: text for node, text in texts.items() if node not in disagreement.nodes}
         most_common = Counter(texts.values()).most_common(1)[0][0]
@@ -172,7 +178,12 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return disagreement
 
     def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
-        """Compare numbers with the highest, or with the highest of a group that meets ``share`` by itself."""
+        """Mark the nodes whose number is more than ``lag`` below a reference value, or above it.
+
+        The reference is the highest value that has enough nodes within ``lag`` below it to meet ``share``, so
+        that a node far ahead does not fail all others. If there is no such value, or ``share`` has an upper
+        limit, it is the highest value of all.
+        """
         share, ranked = parse_share(self.share), sorted(values.values())
         group_maxima = (
             value
@@ -180,6 +191,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             if bisect_right(ranked, value) - bisect_left(ranked, value - lag) >= share.least(total)
         )
         reference = ranked[-1] if share.is_capped else next(group_maxima, ranked[-1])
+        # A node with an older response is measured against the highest value at the time of that response.
         highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
         behind = {
             node: min(reference, highest_when_polled.get(node, reference)) - value
@@ -234,11 +246,13 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                 for digest, reporters in ledger.reports[height].items()
             }
             by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
+            # A conflict needs two hashes, at least one of them from a target.
             if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
                 conflicts[height] = by_hash
         if not conflicts:
             return self._coverage_evidence(view, ledger, among)
         height = min(conflicts)
+        # The sides of the conflict as (hash, nodes), largest first. All but the largest side are blamed.
         ranked = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
         side_texts = _describe_sides(ranked, ledger.reports[height])
         suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
@@ -266,7 +280,12 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         )
 
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
-        """Collect the coverage: the targets whose hashes were compared with those of another target."""
+        """Return the evidence when no conflict was found: a node passes only if its blocks were compared.
+
+        It is a gap if a node reported no hashes, or too many heights that no other node reported. Those can
+        be above its last shared height, on a branch that no block links to the highest chain, or in an
+        earlier run of blocks during which other nodes reported other heights.
+        """
         shared, unshared = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
         parallel = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
@@ -347,9 +366,11 @@ def _describe_sides(
 
 
 def _is_in_window(view: View, decrease: Decrease) -> bool:
-    """Return whether a decrease belongs to the window.
+    """Return whether a decrease of a fact at a node belongs to the window.
 
-    An ``after`` window opens when all targets of the fault are back, which is after their first responses.
+    An ``after`` window opens only when all targets of the fault are back, which is after their first
+    responses. There, an earlier decrease counts too if it follows a restart of the node since the fault began
+    (``view.begun``).
     """
     restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
     return decrease.t >= view.since or any(view.begun <= restart <= decrease.t for restart in restarts)
@@ -441,6 +462,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         If ``fact`` has another unit than ``head``, such as epochs and slots, the finalized block is matched
         by its hash to a reported head, and that head's height is compared.
         """
+        # An empty unit means that none is declared.
         units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
         has_same_unit = len(units - {""}) < 2
         start_height = view.memory.highest(
@@ -460,6 +482,8 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             finalized = view.memory.number(self.fact, node, view.now.t)
             if finalized is None:
                 return view.lacks(node, self.fact)
+            # If the node finalized a block that was a head above the start height, compare that head's
+            # height.
             if finalized_head_heights.get(node, start_height) > start_height:
                 finalized = (
                     max(finalized_head_heights[node], finalized)
@@ -491,9 +515,10 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
 
     def _in_head_units(self, view: View, highest: float) -> dict[str, int]:
-        """Return the greatest ``head`` height that each node finalized under a number up to ``highest``.
+        """Return, by node, the height that its latest finalized block had when it was reported as ``head``.
 
         A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
+        Finalized blocks with a number above ``highest`` are ignored.
         """
         heads, finalized = (view.memory.ledgers.get(fact, Ledger()).reports for fact in ("head", self.fact))
         head_heights = {

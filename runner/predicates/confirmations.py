@@ -24,10 +24,14 @@ class Confirmations:
         self._times[point] = t
 
     def intact_until(self, node: str, anchor: float, begun: float, ledger: Ledger) -> float:
-        """Return when the chain that the node had at ``begun``, up to ``anchor``, was last confirmed.
+        """Return the latest time at which the node's pre-fault chain was confirmed intact; -inf if never.
 
-        A later block stands in for the anchor if the node reported it while the anchor was still confirmed.
+        ``begun`` is the start of the fault, and ``anchor`` the node's height then. Reading a block at or
+        above the anchor again confirms the chain, if the node had first reported that block before the fault
+        or while the chain was still confirmed.
         """
+        # Resume from the previous call for this fault. ``_times`` maps blocks to confirmation times, oldest
+        # first.
         last_examined, confirmed_until = self._proofs.get(begun, (begun, -inf))
         new_confirmations = list(
             takewhile(lambda item: item[1] > last_examined, reversed(self._times.items()))
@@ -36,5 +40,6 @@ class Confirmations:
             reported_at = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
             if height >= anchor and reported_at <= max(begun, confirmed_until):
                 confirmed_until = max(confirmed_until, t)
-        self._proofs[begun] = new_confirmations[0][1] if new_confirmations else last_examined, confirmed_until
+        newest_examined = new_confirmations[0][1] if new_confirmations else last_examined
+        self._proofs[begun] = newest_examined, confirmed_until
         return confirmed_until

@@ -37,6 +37,8 @@ class NoCrash(NodePredicate, name="no_crash"):
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
         gaps = {node: gap for node in targets if (gap := _gap(view, node))}
+        # A suspect is an exit that may or may not be a crash. Nodes whose container is ambiguous already have
+        # a gap for that reason.
         for suspect in (suspect for suspect in index.suspects if suspect.node not in index.ambiguous):
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(

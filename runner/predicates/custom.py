@@ -88,6 +88,7 @@ class CustomPredicate(Predicate, Targets):
             raise PluginError(f"a field has an unusable type: {error.message}") from None
         if cls.short and cls.short not in cls.model_fields:
             raise PluginError(f'short="{cls.short}" must name one of its fields')
+        # ``facts`` must be a class attribute that lists names. An annotation would make it a pydantic field.
         facts: object = None if "facts" in cls.model_fields else cls.facts
         is_list = isinstance(facts, tuple | list) and all(isinstance(fact, str) for fact in facts)
         if not is_list or not (facts or "fact" in cls.model_fields):

@@ -75,15 +75,17 @@ def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) 
     gaps = dict(observations.unobserved(view, facts))
     for node in facts_read.keys() - gaps.keys():
         absent = sorted(fact for fact in facts_read[node] if view.fact(node, fact) is None)
-        # A fact that no node has is an alternative, if the predicate found another one.
+        # An absent fact that no node has ever reported is excused if the predicate also read a fact that the
+        # node has: it was only trying alternative names.
         if missing := [
             fact for fact in absent if fact in view.memory.known or len(absent) == len(facts_read[node])
         ]:
             gaps[node] = view.lacks(node, missing[0])
     # A cumulative predicate needs an unbroken history of each fact, and of the node itself (fact "").
-    for node, fact in product(facts_read, ("", *facts)) if predicate.is_cumulative() else ():
-        if not fact or fact in view.memory.known:
-            gaps |= {node: gap} if (gap := observations.incomplete_history(view, node, fact)) else {}
+    if predicate.is_cumulative():
+        for node, fact in product(facts_read, ("", *facts)):
+            if not fact or fact in view.memory.known:
+                gaps |= {node: gap} if (gap := observations.incomplete_history(view, node, fact)) else {}
     return gaps
 
 
@@ -105,6 +107,8 @@ def _evidence(
     targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
     unobserved = {node: gaps[node] for node in targets if node in gaps}
     is_cumulative = predicate.is_cumulative()  # an event in the history needs no current observation
+    # ``early`` means that it is too soon for a result, which is accepted only shortly after the window opens.
+    # ``neutral`` means that there is no target to check, which is accepted only if that is true.
     if finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral):
         if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
             return replace(evidence, pending=Gap(finding.reason, "lengthen the window"))
@@ -126,6 +130,8 @@ def _evidence(
             evidence,
             nodes={node: unobserved.get(node) or (Observed.MATCH, finding.reason) for node in targets},
         )
+    # The result is a violation. It cannot stand if it may rest on an unobserved target: one whose current
+    # facts were read or, under ``not``, any target.
     blocking_gaps = {
         node: gap
         for node, gap in unobserved.items()
@@ -137,7 +143,10 @@ def _evidence(
 
 
 def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance: Any) -> Finding:
-    """Combine the results of single nodes. ``decide`` examines the finding that ``judge`` returns."""
+    """Combine the results of single nodes under ``share``, for a legacy predicate's ``judge`` to return.
+
+    ``held`` is the reason to report if the result holds, and ``distance`` has further fields of the finding.
+    """
     if not nodes:
         return soundness.NO_TARGETS
     answer = _result(nodes, share)
@@ -154,7 +163,9 @@ def _result(nodes: Mapping[str, Judged], share: str) -> Answer:
     answers = [answer for answer, _ in nodes.values()]
     held, unknown = answers.count(Answer.HELD), answers.count(Answer.UNKNOWN)
     possible = soundness.possible_results(parse_share(share), held, unknown, len(answers))
-    return Answer.UNKNOWN if len(possible) == 2 else Answer.HELD if True in possible else Answer.VIOLATED
+    if len(possible) == 2:  # both True and False
+        return Answer.UNKNOWN
+    return Answer.HELD if True in possible else Answer.VIOLATED
 
 
 @dataclass(frozen=True, eq=False)

@@ -180,7 +180,10 @@ class FactHistory:
         return self, *self.by_layer.values()
 
     def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
-        """Record the changes in one sample. Values shared by several nodes are processed once."""
+        """Record the changed facts of one sample: absent facts, texts, blocks and numbers, and any decreases.
+
+        Values shared by several nodes are processed once. ``sampled`` is false for facts from log lines.
+        """
         self._until = t
         for layer in self.by_layer.values():
             layer.record(t, changes, sampled=sampled)
@@ -195,6 +198,7 @@ class FactHistory:
         numbers = grouped.numbers()
         for group in grouped.points():
             self._record_points(t, group)
+            # The height of a chain tip is also recorded as a number.
             if group.tip:
                 key = group.name, group.tip[0]
                 numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
@@ -203,6 +207,7 @@ class FactHistory:
             for (fact, number), nodes in numbers.items()
             for node, previous in self._record_number(t, fact, number, nodes, sampled)
         ]
+        # Record the decreases in the sample's order of nodes.
         for node, fact, text in (
             sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]) if decreases else ()
         ):
@@ -211,6 +216,8 @@ class FactHistory:
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         """Record the facts of each node's log lines, in order and just before the sample at ``t``."""
         self.logged = lines
+        # Align the nodes' lines at their ends. Each line gets an artificial time that keeps the lines in
+        # order.
         for from_end in range(max(map(len, lines.values()), default=0), 0, -1):
             changes: list[Change] = [
                 (node, node_lines[-from_end], {})
@@ -317,10 +324,11 @@ class FactHistory:
 
     def highest(self, facts: Iterable[str], t: float) -> float | None:
         """Return the highest value of any of ``facts`` at any node up to ``t``."""
-        key = (tuple(facts), t)
+        fact_names = tuple(facts)
+        key = (fact_names, t)
         if key in self._highest:
             return self._highest[key]
-        all_series = (series for fact in key[0] for series in self.series(fact).values())
+        all_series = (series for fact in fact_names for series in self.series(fact).values())
         values = (value for series in all_series for value in series.values[: bisect_right(series.times, t)])
         maximum = max((value for value in values if value is not None), default=None)
         # Only a result for the past is final, and can be cached.
@@ -329,7 +337,10 @@ class FactHistory:
         return maximum
 
     def paired(self, fact: str, per: str) -> Ledger:
-        """Return a ledger with ``per`` as the height and the simultaneous ``fact`` as the hash."""
+        """Return a ledger that treats the counter ``per`` as a block height, and ``fact`` as its hash.
+
+        Nodes can then be compared at equal counter values, such as their state at each layer.
+        """
         pairs = self._pairs.setdefault((fact, per), Pairs())
         values: Mapping[str, Series[Any]] = {**self.series(fact), **self.texts.get(fact, {})}
         pairs.take(values, self.series(per))

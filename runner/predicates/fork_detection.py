@@ -65,6 +65,7 @@ def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     by_tip: dict[Point, list[str]] = {}
     for node, chain in nodes.items():
         by_tip.setdefault(chain.tip, []).append(node)
+    # Start with one branch per distinct tip. Then go down the heights, and merge branches that share a block.
     result = [Branch(members) for members in by_tip.values()]
     lowest = min(chain.lowest for chain in nodes.values())
     for height in range(max(height for height, _ in by_tip), lowest - 1, -1):
@@ -75,7 +76,10 @@ def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
 
 
 def _settled(branches: list[Branch]) -> bool:
-    """Check that there are at most four branches and that each pair has a known fork."""
+    """Return whether the search can stop, because every pair of branches has a known fork.
+
+    With more than four branches, the pairs are not tested and the result is False.
+    """
     return len(branches) <= 4 and all(
         a.fork(b) is not None for i, a in enumerate(branches) for b in branches[:i]
     )
@@ -107,8 +111,10 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
 def _near(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
     """Check whether a common block at ``height`` is recent enough to merge two branches.
 
-    It must be within ``lag`` of the lower tip, or not below the previous height of either branch.
+    It must be within ``lag`` of some reporter's tip. Alternatively, each branch must have a reporter whose
+    height at the previous sample (``before``) was not above it.
     """
+    # For each branch, the chains of the nodes that reported this height.
     sides = [[chain for n in branch.nodes if (chain := nodes[n]).at(height) is not None] for branch in (a, b)]
     if any(height >= chain.tip[0] - chain.lag for side in sides for chain in side):
         return True

@@ -58,6 +58,7 @@ def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
         return None if edges is None else graph_algorithms.neighbours(edges, running)
     if view.now.reach is None:
         return None
+    # Nodes with equal reachability form a block, and ``cut`` has the pairs of blocks that cannot communicate.
     block, cut = graph_algorithms.block_of(view.now.reach), view.now.reach[1]
     return {
         a: frozenset(
@@ -273,7 +274,11 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     def _by_reach(
         self, view: View, targets: tuple[str, ...], model: graph_algorithms.Reach
     ) -> dict[str, str] | None:
-        """Describe each target whose observed reachability differs from the model; None if unobserved."""
+        """Describe each target whose observed reachability differs from the model; None if unobserved.
+
+        Both are given as (blocks, cuts): groups of nodes with equal reachability, and the pairs of group
+        indexes between which packets are dropped.
+        """
         if view.now.reach is None:
             return None
         observed, modeled = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
@@ -302,9 +307,10 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         if edges is None or parts is None:
             return None
         running, block = set(view.running()), graph_algorithms.block_of(model)
+        _, cuts = model
         mismatches: dict[str, str] = {}
         for a, b in sorted(edges):
-            if {a, b} <= running and (_is_cut(block, model[1], a, b) or _is_cut(block, model[1], b, a)):
+            if {a, b} <= running and (_is_cut(block, cuts, a, b) or _is_cut(block, cuts, b, a)):
                 mismatches.setdefault(a, f"is connected to {b} despite the partition")
                 mismatches.setdefault(b, f"is connected to {a} despite the partition")
         for side in graph_algorithms.reach_components(model, view.running()):

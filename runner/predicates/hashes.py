@@ -42,7 +42,10 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
 
 
 def contrast(value: str, common: str, *others: str) -> str:
-    """Abbreviate a value; for a set, add how it differs from the most common set."""
+    """Abbreviate a hash or a set, so that it can be told apart from ``common`` and ``others``.
+
+    ``common`` is the most common value among the nodes. For a set, the text adds how the two differ.
+    """
     difference, text = fact_sets.difference(value, common), short(value, (common, *others))
     return f"{text} {difference}" if difference else text
 

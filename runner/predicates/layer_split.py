@@ -61,23 +61,29 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
     target_nodes = [node for node in view.targets(targets) if node not in exempt]
     if not target_nodes:
         return [Part(view)]
+    # An empty ``fact`` stands for the peer graph, which is always split by layer.
     is_layered = fact in layers.facts or not fact
     targeted_layers = {layers.of(node).layer for node in target_nodes}
     layer_names = [name for name in layers.members if name in targeted_layers and is_layered]
     all_layers = view.within("", without=exempt)
+    # In the peer graph, nodes without a layer connect the others in every part, but are examined only once.
     without_layer = () if fact else tuple(node for node in target_nodes if not layers.of(node).layer)
     parts = [Part(view.within(name, without=exempt), name, but=without_layer) for name in layer_names]
     if not parts or (also_whole and len(parts) > 1):
         parts.append(Part(all_layers))
     elif without_layer:
         parts.append(Part(all_layers, only=frozenset(without_layer)))
+    # An exempt client that is targeted without its partner cannot be checked, which must show as a gap.
     if unpartnered := _named_alone(view, targets, exempt):
         parts.append(Part(view, only=unpartnered, lacks=fact))
     return parts
 
 
 def _named_alone(view: View, targets: Targets, exempt: frozenset[str]) -> frozenset[str]:
-    """Return the exempt clients that ``of`` names without a partner that could be checked for them."""
+    """Return the exempt clients that the check targets explicitly, without any of their partners.
+
+    A client is exempt if a partner, another client of its participant, reports the fact for it.
+    """
     if targets.of is None or not exempt:
         return frozenset()
     named = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
@@ -90,7 +96,9 @@ def examine(
 ) -> tuple[Evidence, Needs]:
     """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets.
 
-    A part is the view of one layer. Each result is (layer, evidence, required observations).
+    A part is usually the view of one layer. It may limit the targets that count (``only``), exclude nodes
+    (``but``), or name a fact that its targets do not report (``lacks``), which makes them gaps. Returns the
+    merged evidence, and the observations that all parts need.
     """
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
@@ -112,16 +120,18 @@ def examine(
                 for node, outcome in evidence.nodes.items()
                 if part.only is None or node in part.only
             }
+            # The overall reason may name nodes that were just dropped, so keep it only if none was.
             mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
             evidence = replace(
                 evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch
             )
         results.append((part.layer, evidence, needs))
+    _, _, first_needs = results[0]
     common_facts = tuple(
-        fact for fact in results[0][2].facts if all(fact in needs.facts for _, _, needs in results)
+        fact for fact in first_needs.facts if all(fact in needs.facts for _, _, needs in results)
     )
     merged = _merge([(layer, evidence) for layer, evidence, _ in results])
-    return merged, results[0][2]._replace(facts=common_facts or _named_facts(check))
+    return merged, first_needs._replace(facts=common_facts or _named_facts(check))
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:
@@ -178,7 +188,7 @@ def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
 
 
 def _is_idle(parts: Sequence[Evidence]) -> bool:
-    """Return whether no layer had anything to examine, and none has a reason of its own for that."""
+    """Return whether no layer's evidence has any coverage, gap or counterexample."""
     return not any(part.coverage or part.gaps or part.counterexample for part in parts)
 
 

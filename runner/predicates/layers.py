@@ -65,14 +65,20 @@ class Layers:
 
     @cached_property
     def is_plain(self) -> bool:
-        """Whether all nodes are judged together, on the facts that an expression names."""
+        """Whether layers can be ignored: no participant has several clients, and no node declares a layer or
+        units.
+        """
         return not self._partners and not any(
             declaration.layer or declaration.units for declaration in self._declared.values()
         )
 
     @cached_property
     def members(self) -> Mapping[str, frozenset[str]]:
-        """Layer → the nodes that are compared in it. Empty if that would be all nodes."""
+        """Layer → the nodes that are compared in it, including those without a layer.
+
+        Validator clients and signers (``_auxiliary``) are in no layer. The result is empty if there are none
+        of those and at most one layer, because all nodes are then compared with each other.
+        """
         names = dict.fromkeys(
             declaration.layer for declaration in self._declared.values() if declaration.layer
         )
@@ -133,13 +139,15 @@ class Layers:
 
         Nodes of a layer that lacks the fact are left out, unless no layer has it.
         """
-        layers = {self.of(node).layer for node in self.providers(fact)}
+        providing_layers = {self.of(node).layer for node in self.providers(fact)}
         responsible: dict[str, None] = {}
         for node in nodes:
             if node in self.exempt(fact):
                 responsible |= dict.fromkeys(
                     partner for partner in self.partners(node) if self.of(partner).provides(fact)
                 )
-            elif self.of(node).layer in (*layers, "") or not layers - {""}:
+            # Keep a node whose layer has the fact, or that has no layer (""). Keep all if no layer has the
+            # fact.
+            elif self.of(node).layer in (*providing_layers, "") or not providing_layers - {""}:
                 responsible[node] = None
         return tuple(responsible)

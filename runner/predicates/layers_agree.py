@@ -67,7 +67,10 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
 
     def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
-        """Check that the execution client's head belongs to one of the beacon node's latest blocks."""
+        """Check that the execution client's head belongs to one of the beacon node's latest blocks.
+
+        An execution block names the parent of the beacon block that contains it (``beacon_parent``).
+        """
         for node, fact in ((beacon, PARENT), (execution, BEACON_PARENT)):
             gap = observations.unobserved(view, (HEAD, fact)).get(node)
             if gap or view.fact(node, fact) is None:
@@ -79,6 +82,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         beacon_parent = canonical(str(view.fact(execution, BEACON_PARENT)))
         chains = SlotChains(view.of_layer(beacon).memory)
         blocks = [link.block for link in islice(chains.walk(beacon, 0), self.lag + 1)]
+        # Matching the root of the beacon head means that the execution client is one block ahead. Matching a
+        # block's parent means that it is at that block.
         if blocks and beacon_parent in (blocks[0].root, *(block.parent for block in blocks)):
             return Observed.MATCH, "agrees with its partner"
         if not blocks or any(block.parent is None for block in blocks):

@@ -115,6 +115,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     if not history.has_cas:
         caveats.append("the workload has no 'register.cas', so lost updates were not checked")
     if history.clock_error_s:
+        # Two hosts can be off in opposite directions, so double the error, and convert it to ms.
         caveats.append(
             f"the hosts' clocks agree within {2000 * history.clock_error_s:.1f} ms, "
             "so operations that were closer count as concurrent"
@@ -177,6 +178,7 @@ def _unshared(load: WorkloadHistory, succeeded: list[Operation]) -> Iterator[Gap
     writers = {operation.node for operation in succeeded if operation.kind != READ}
     sources: dict[str, list[str | None]] = defaultdict(list)
     for operation in succeeded:
+        # A written value encodes its origin as (stream number, request number). Each stream goes to one node.
         if operation.kind == READ and (source := origin(operation.value or "")):
             sources[operation.node].append(load.nodes.get(source[0]))
     for node, node_sources in sources.items():
@@ -197,17 +199,19 @@ def _silences(
     A fault's start or end may cause an election, after which any node may need time to serve again.
     """
     loads = view.memory.loads
+    # Each fault is (start, end), and both times begin a grace period.
     elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
     write_times = [operation.start for operation in succeeded if operation.kind != READ]
+    # From the timeline's zero, or the end of the workload's warm-up if that is earlier, to the last request.
     span = min(view.zero, load.ready or view.zero), load.stopped
+    # A node's read interval is two of its request intervals (``load.every``).
     allowed_s = RESOLUTION_S + 2 * READ_TURNS * load.every
     for node, times in read_times.items():
-        for start, end in subtract(
-            span, sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
-        ):
-            for since, until in pairwise(
-                [start, *times[bisect_left(times, start) : bisect_right(times, end)], end]
-            ):
+        excused = sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
+        for start, end in subtract(span, excused):
+            reads = times[bisect_left(times, start) : bisect_right(times, end)]
+            for since, until in pairwise([start, *reads, end]):
+                # Only the time from the first to the last successful write between two reads counts.
                 first, last = bisect_left(write_times, since), bisect_right(write_times, until) - 1
                 if first < last and write_times[last] - write_times[first] > allowed_s:
                     yield Gap(

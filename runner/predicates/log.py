@@ -92,6 +92,8 @@ class Log(NodePredicate, name="log", short="text"):
 
     def examine(self, view: View) -> Evidence:
         """Find the targets that logged the pattern in the window, and the gaps in the other logs."""
+        # In ``during``, lines count from when the fault first took effect (``counted``), not from the
+        # window's start.
         since = view.since if view.counted is None else view.counted
         nodes: dict[str, NodeEvidence] = {}
         matches, gaps = [], []
@@ -128,9 +130,13 @@ class Log(NodePredicate, name="log", short="text"):
 
         Return a gap instead if the only matching lines may have been written just outside the window.
         """
-        logs, earliest, search_start = view.memory.logs, since, since
-        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
-        # A line that the node was repeating anyway is not a reaction to the fault or to its end.
+        logs, fault_start = view.memory.logs, view.begun
+        # A line was written at some time between its ``start`` and its ``end``. Lines that end from
+        # ``search_start`` on are considered, and those that start from ``earliest`` on are accepted.
+        earliest = search_start = since
+        # A node may react just before the window opens, but not before the fault begins.
+        reaction_start = max(since - RESOLUTION_S, min(since, fault_start))
+        # Allow for that, unless the line is forbidden, or the node also logged it in the second before.
         if not view.negated and not any(
             line.end < reaction_start
             for line in logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
@@ -156,6 +162,7 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
     logs = view.memory.logs
     if node in view.memory.unfollowed:
         return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
+    # An old journal records only which logs were not read at all.
     if logs.patterns is None:
         return _NOT_READ if node in logs.unread else None
     if pattern not in logs.patterns:
@@ -163,9 +170,12 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
     if node not in logs.read_until:
         return _NOT_READ
     for loss in _losses(view, node, since):
+        # A rotation by copytruncate ("copied") is only a caveat.
         if loss.cause != "copied" and loss.pattern in (None, pattern):
             gap = _LOSSES.get(loss.cause, _LOSSES["unreadable"])
             return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
+    # A finished run needs the log up to the window's end. Otherwise, allow for the delay of the agent's
+    # reports.
     needed = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
     if logs.read_until[node] >= needed:
         return None
@@ -186,11 +196,12 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
         # A truncation that is noticed long after the restart may be a later one.
         restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
         is_noticed_late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
-        if (
-            is_noticed_late
-            or loss.cause != "truncated"
-            or not view.memory.processes.was_stopped(node, loss.start, RESOLUTION_S)
-        ):
+        is_harmless_overwrite = (
+            not is_noticed_late
+            and loss.cause == "truncated"
+            and view.memory.processes.was_stopped(node, loss.start, RESOLUTION_S)
+        )
+        if not is_harmless_overwrite:
             yield loss
 
 

@@ -92,8 +92,10 @@ class LogIndex:
             }
             self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end, stamps)
             return
+        # A single line, and the inner lines of a batch, lie anywhere in the event's interval. A batch of two
+        # has no inner lines. A batch's first and last line have narrower intervals of their own.
         spans = [] if count == 2 else [(start, end)]
-        if count > 1:  # a batch dates its first and its last line; the others lie between
+        if count > 1:
             spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])
         text = str(event.get("text", ""))
@@ -107,5 +109,7 @@ class LogIndex:
         for i in range(bisect_left(lines, since, key=lambda line: line.end), len(lines)):
             if lines[i].start <= until:
                 yield lines[i]
+            # Lines are sorted by their end, and none starts more than ``_widest_s`` before it. So all
+            # remaining lines start too late.
             elif lines[i].end - self._widest_s > until:
                 return

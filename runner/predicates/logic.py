@@ -31,6 +31,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
             if node not in nodes or SEVERITY[result[0]] < SEVERITY[nodes[node][0]]:
                 nodes[node] = result
     polled = [part.polled for part in worst if part.polled is not None]
+    # The first of the worst findings that has a distance gives the fields that are not merged here.
     return next((part for part in worst if part.distance is not None), worst[0])._replace(
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),
         nodes=nodes,
@@ -51,7 +52,10 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
 
 
 def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
-    """Drop the results of conditions that have no running target node, unless no others exist."""
+    """Drop the results of conditions that have no running target node, unless no others exist.
+
+    Such a result is ``neutral``. So is one that is only too ``early`` to decide, which is kept.
+    """
     return [part for part in parts if part.early or not part.neutral] or parts
 
 

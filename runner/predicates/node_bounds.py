@@ -20,21 +20,24 @@ COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 
 
 def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
-    """Compare a node's latest value with a bound; return the outcome and the distance from the bound."""
+    """Compare a node's latest value with a bound; return the outcome and the distance from the bound.
+
+    A computed ``lag`` or ``fork_depth`` depends on the other nodes. While one of them is unobserved, the
+    value is only a lower bound, and the outcome is a gap if a greater value would change it.
+    """
     view = view.of_layer(node)
     result, value = _examine_observed(view, node, bound)
     is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
-    # ``result[0][0]`` is the outcome, and ``top_height[1]`` is whether a node's height is unobserved.
-    if is_relative and result[0][0] in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
-        # The value is only a lower bound while a node that may be ahead, or on a fork, is unobserved.
+    (outcome, _), _ = result
+    # ``top_height[1]`` is whether some running node's height is unobserved.
+    if is_relative and outcome in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
+        # The outcome can only change at the bound itself, or beyond it.
         possible_values = (
             possible
             for possible in (bound.value, inf)
             if isinstance(possible, int | float) and possible > value
         )
-        if any(
-            examine_value(view, bound, possible)[0][0] is not result[0][0] for possible in possible_values
-        ):
+        if any(examine_value(view, bound, possible)[0][0] is not outcome for possible in possible_values):
             text = f"has an unknown {bound.fact}, because another node's height was not observed"
             return (Observed.GAP, text), 0.0
     return result
@@ -60,6 +63,8 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
     if ledger is None or view.fact(node, "head") is None:
         return None
     depth = view.memory.reorgs.depth(node, view.since, view.now.t, view.sample_s)
+    # The fork depth is the deepest of the node's own reorgs, a known fork, and a fork that cannot be ruled
+    # out.
     if fact == "fork_depth":
         possible = view.possible_fork_depths.get(node, Depth())
         depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
@@ -70,16 +75,18 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
 def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
     """Compare a range of possible reorg or fork depths with a bound.
 
-    The outcome is known only if it is the same for the whole range.
+    The outcome is known only if it is the same for the whole range. Otherwise it is pending while queries can
+    still narrow the range, and a gap after that or once the window has closed (``view.last``).
     """
     result = examine_value(view, bound, depth.least)
+    (outcome, _), _ = result
     # The outcome can only change at the bound itself or at the end of the range.
     possible_depths = (
         possible
         for possible in (bound.value, depth.most)
         if isinstance(possible, int | float) and depth.least < possible <= depth.most
     )
-    if all(examine_value(view, bound, possible)[0][0] is result[0][0] for possible in possible_depths):
+    if all(examine_value(view, bound, possible)[0][0] is outcome for possible in possible_depths):
         return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
     return (Observed.PENDING if depth.searching and not view.last else Observed.GAP, text), 0.0
@@ -114,12 +121,15 @@ def value_of(view: View, node: str, fact: str) -> Any:
         return len([restart for restart in memory.restarts.get(node, ()) if restart >= view.zero])
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
+    # The time since the finalized block last changed. A fact in the units of ``head``, such as
+    # ``finalized_slot``, is preferred.
     if fact == "finality_age":
         for finalized_fact in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
             if memory.number(finalized_fact, node, t) is not None:
                 return t - memory.series(finalized_fact)[node].unchanged_since()
     if fact == "lag":
         height = view.fact(node, "height")
+        # An older response is measured against the greatest height at the time of that response.
         top_height = view.earlier_top_heights.get(node, view.top_height[0])
         return (
             max(0, top_height - height)

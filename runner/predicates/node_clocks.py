@@ -38,7 +38,10 @@ class NodeClocks:
         self._host_errors_s: dict[str, float] = {}
 
     def record_skews(self, at: float, done: float, skews: Mapping[str, Mapping[str, Any]]) -> set[str]:
-        """Record a desired state's ``clocks``; return the nodes whose skew it changes."""
+        """Record the injected clock skew of each node; return the nodes whose skew this changes.
+
+        The change began at the time ``at``, and was complete at ``done``.
+        """
         earlier = [change.skews for change in self._changes if change.at <= at]
         before = earlier[-1] if earlier else {}
         if changed := {node for node in (*before, *skews) if before.get(node) != skews.get(node)}:
@@ -52,9 +55,10 @@ class NodeClocks:
     def time_of(
         self, node: str, stamp_s: float, resolution_s: float, start: float, end: float
     ) -> LineTime | None:
-        """Date a line that appeared between two times, and whose timestamp is ``stamp_s`` after ``end``.
+        """Convert a log line's timestamp to the run's clock, undoing the node's injected clock skew.
 
-        Return None if the timestamp is implausible, or if several times would give the same clock reading.
+        The line appeared between ``start`` and ``end``, and its timestamp reads ``stamp_s`` later than
+        ``end``. Return None if the timestamp is implausible, or if the clock changed, strobes or is frozen.
         """
         skew = self._steady_skew(node, start - MAX_WRITE_DELAY_S, end)
         if skew is None or skew.strobes or skew.frozen_since is not None:
@@ -63,6 +67,7 @@ class NodeClocks:
         # A clock at less than half speed is too slow to date a line.
         if rate < 0.5:
             return None
+        # Subtract the skew. ``nearest`` removes any time zone offset, and ``rate`` converts to real seconds.
         t = end + nearest(stamp_s - skew.error_at(end)) / rate
         if not start - MAX_WRITE_DELAY_S <= t <= end + resolution_s + _SLACK_S:
             return None

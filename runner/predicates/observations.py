@@ -55,10 +55,15 @@ def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
 
 
 def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> float | None:
-    """Return when any of the nodes was last polled; None if one reports ``facts`` with every sample."""
+    """Return the time of the most recent poll of ``facts`` at any of the nodes.
+
+    Only facts that are queried less often than the samples have polls. Return None if some node has no poll,
+    because its values are then as recent as the sample.
+    """
     polls_by_fact = [
         polls for fact in facts if (polls := view.memory.visibility.polls.get(source_of(view, fact)))
     ]
+    # Each node's latest request time, or inf if it has none. A poll is (request time, arrival time).
     times = [
         max((polls[node][-1][0] for polls in polls_by_fact if node in polls), default=inf)
         for node in (nodes if polls_by_fact else ())
@@ -82,11 +87,16 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
 
 
 def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
-    """Yield the node's downtimes. The start-up grace only covers an interruption that began in one."""
+    """Yield the periods in which a node need not be observed: its downtimes, in order.
+
+    ``interrupted`` is when observation of the node ceased. A downtime is extended by the start-up grace after
+    a restart, and by a slow start. One that ended before ``interrupted`` is left out, because the node has
+    responded since.
+    """
     for start, end in view.memory.down.get(node, ()):
         if end is None:
             yield start, inf
-        elif interrupted < end:  # a later interruption follows the first response
+        elif interrupted < end:
             slow_start_ends = (
                 until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
             )
@@ -117,6 +127,7 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
     if (skipped := view.memory.skipped_lines.get((fact, node), -inf)) > view.since and not view.missing:
         return Observed.GAP, f"logged {fact} too often for every value to be kept, last at {view.at(skipped)}"
     gaps = history_gaps(view, node, fact)
+    # The gaps are excused if together they fit into that fraction of the window so far.
     if not gaps or sum(end - start for start, end in gaps) <= view.missing * (view.now.t - view.since):
         return None
     start, end = max(gaps, key=lambda gap: gap[1] - gap[0])

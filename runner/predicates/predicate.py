@@ -93,12 +93,18 @@ class Predicate(Values):
         return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:
-        """Return the observations that the evidence depends on: by default, those of the ``fact`` field."""
+        """Return the observations that the evidence depends on: by default, the fields ``fact`` and ``per``.
+
+        A cumulative predicate needs their whole history, and any other only their current values. The last
+        argument of ``Needs`` is the result that idle nodes produce, which a lost host could therefore cause.
+        """
         facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))
         if facts and self.cumulative:
             return Needs(facts, "history", "neither")
-        idle = type(self).idle
-        return Needs(facts, "current", "holds" if Answer.HELD in idle else "fails" if idle else "neither")
+        idle_results = type(self).idle
+        if Answer.HELD in idle_results:
+            return Needs(facts, "current", "holds")
+        return Needs(facts, "current", "fails" if idle_results else "neither")
 
     def declared_facts(self) -> tuple[str, ...]:
         """Return the facts that an observer must provide, although no field names them."""
@@ -117,7 +123,10 @@ class Predicate(Values):
         return self.per_layer
 
     def has_capped_share(self) -> bool:
-        """Return whether ``exactly`` or ``at most`` lets a later event change the result either way."""
+        """Return whether ``share`` has an upper limit (``exactly`` or ``at most``). By default there is none.
+
+        With such a limit, a later event can change the result either way.
+        """
         return False
 
     def watched_patterns(self) -> Mapping[str, str]:

@@ -61,13 +61,16 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return no_points(self.fact)
         ledger.flush()
         starts = self._fault_starts(view)
+        # The anchors are those of the latest fault.
         view = replace(view, begun=starts[-1])
         summary = "the blocks finalized before the fault are unchanged"
         refuted = {node: self._refute(view, ledger, node, starts) for node in self.judged(view)}
-        if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these
+        # No anchors are read again in an old journal without audits, or in a window without a fault.
+        if not view.memory.audits or view.phase in ("before", "trigger"):
             caveat = f"{self.fact} blocks from before the window were not read again"
             nodes = {node: refutation or INTACT for node, refutation in refuted.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
+        # If nothing was finalized before the fault, there is no prefix that could have been lost.
         if not any(refuted.values()) and refuted and not any(self._anchor(view, n) for n in view.running()):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
             return Evidence(nodes=dict.fromkeys(refuted, INTACT), pending=gap)
@@ -86,7 +89,11 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         )
 
     def _fault_starts(self, view: View) -> list[float]:
-        """Return the starts of the faults whose earlier blocks must stay, in order."""
+        """Return the start times of the faults before which the finalized blocks must be kept, in order.
+
+        In ``always``, these are all faults so far. In ``after``, they are the window's own fault and those
+        that began before the window opened. Otherwise it is only the window's own fault (``view.begun``).
+        """
         if view.phase == "always":
             return fault_starts(view, view.now.t)
         # A head block that one fault produced may be replaced when that fault ends.
@@ -105,7 +112,11 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         )
 
     def _refute(self, view: View, ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
-        """Return evidence that a node lost a finalized block or does not report any; otherwise None."""
+        """Return a mismatch if a node lost or replaced a finalized block, or a gap if it reports none.
+
+        Otherwise return None. ``fault_times`` has the starts of the faults in order, and ``view.begun`` is
+        the last of them.
+        """
         node_height, height_before = (
             view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun)
         )
@@ -124,9 +135,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
                 digest: min(reporters.values()) for digest, reporters in ledger.reports[height].items()
             }
             # Take the first fault after this height was first reported, or else the last fault.
-            fault_start = fault_times[
-                min(bisect_left(fault_times, min(first_reported.values())), len(fault_times) - 1)
-            ]
+            next_fault = bisect_left(fault_times, min(first_reported.values()))
+            fault_start = fault_times[min(next_fault, len(fault_times) - 1)]
             pre_fault_hashes = {digest for digest, t in first_reported.items() if t <= fault_start}
             current_hash = ledger.latest[node].get(height)
             if pre_fault_hashes and current_hash is not None and current_hash not in pre_fault_hashes:
@@ -139,7 +149,10 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
 
     @staticmethod
     def _earliest(view: View, node: str) -> float:
-        """Return the earliest time at which re-reading a pre-fault block proves it intact."""
+        """Return the earliest time at which re-reading a pre-fault block proves it intact.
+
+        That is the latest of the window's opening, the fault's start and the node's last restart.
+        """
         restarts = view.memory.restarts.get(node)
         return max(view.span_start, view.begun, restarts[-1] if restarts else view.begun)
 
@@ -148,8 +161,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        if tip[0] >= anchor and ledger.reports[tip[0]][tip[1]][node] <= view.begun:
-            return True  # the tip is the anchor
+        tip_height, tip_hash = tip
+        if tip_height >= anchor and ledger.reports[tip_height][tip_hash][node] <= view.begun:
+            return True  # the node reported its present tip before the fault, so the tip is the anchor
         confirmed_until = view.memory.confirmations[self.fact, node].intact_until(
             node, anchor, view.begun, ledger
         )
@@ -158,6 +172,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         )
         if any(decrease.node == node for decrease in later_decreases):
             return False  # the node has replaced blocks since, to an unknown depth
+        # The confirmation must be from inside the window, after any restart, and within the last few samples.
         return confirmed_until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
 
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
@@ -172,17 +187,19 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
         text = f"did not return its {self.fact} block from before the fault again"
         if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
-            # Where an intact prefix is the failure, the wait counts towards the resolution.
-            is_failure = view.negated or parse_share(self.share).is_capped
-            window_just_opened = view.phase != "after" and self._earliest(view, node) == max(
-                view.span_start, view.begun
-            )
-            return (Observed.GAP if is_failure and window_just_opened else Observed.PENDING), text
+            # The first re-read is not due yet. Where an intact prefix is the failure, waiting for it at the
+            # start of a window could hide that failure, so the wait is a gap.
+            intact_is_failure = view.negated or parse_share(self.share).is_capped
+            window_start = max(view.span_start, view.begun)
+            window_just_opened = view.phase != "after" and self._earliest(view, node) == window_start
+            return (Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING), text
         decreases = takewhile(
             lambda decrease: decrease.t > view.begun, reversed(view.memory.falls.get(self.fact, []))
         )
         if any(decrease.node == node for decrease in decreases):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
+        # Hashes commit to their ancestors. So a current block at or above the anchor proves the prefix, if a
+        # confirmed node has the same block.
         recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
         for block_height, block_hash in recent:
             reporters = ledger.reports.get(block_height, {}).get(block_hash, {})

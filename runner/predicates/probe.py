@@ -55,12 +55,18 @@ class Probe(Predicate, ActivityFields, name="probe"):
         return {self.key: self.activity}
 
     def examine(self, view: View) -> Evidence:
-        """Use the latest response requested inside the window, unless the next one is overdue."""
+        """Use the latest response requested inside the window, unless the next one is overdue.
+
+        A reply was requested at ``asked`` and arrived at ``t``. ``met`` is whether it meets the tolerance, or
+        None if the probe failed with the error ``why``.
+        """
         name, now = self.activity["name"], view.now.t
         from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
 
         replies = view.memory.replies.get(self.key, Replies())
         last, upcoming = replies.around(now)
+        # The first response gets a fixed time. A later one gets a multiple of the previous response time, or
+        # ``OPEN_S`` if that is longer.
         timeout_s = (
             FIRST_S if last is None else max(OPEN_S, LATE * last.took_s if last.met is not None else 0)
         )

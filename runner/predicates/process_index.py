@@ -80,6 +80,7 @@ class ProcessIndex:
             self._exit(event, t)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             self._not_restarted.pop(event["node"], None)
+            # The node runs again, so close its open period of being stopped.
             spans = self._stopped.get(event["node"])
             if spans and spans[-1][1] == inf:
                 spans[-1] = spans[-1][0], t
@@ -93,6 +94,7 @@ class ProcessIndex:
         elif event["event"] == "link":
             self._link_lost[event["host"]] = float(event["lost"])
         elif event["event"] == "lost":
+            # The host's events are missing from when the link to it was last lost.
             self._events_lost.setdefault(event["host"], self._link_lost.get(event["host"], 0.0))
         elif event["event"] == "run":
             self.records_coverage = bool(event.get("watches_processes"))
@@ -103,6 +105,7 @@ class ProcessIndex:
     def _exit(self, event: _Exit, t: float) -> None:
         """Record an exit, and classify it as expected, part of the deployment, a suspect or a crash."""
         crash = Crash.of(event)
+        # The node's main process ended, so open a stopped period. Its end is inf until the next start.
         if event["event"] == "exited":
             stopped_spans = self._stopped.setdefault(crash.node, [])
             if not stopped_spans or stopped_spans[-1][1] != inf:
@@ -111,6 +114,7 @@ class ProcessIndex:
                     self._not_restarted[crash.node] = t
         if event.get("in_deployment"):
             self.deployment_exits.add(crash.node)
+        # It is only a suspect if the process may have been a helper, or another container of the pod.
         elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
             self.suspects.append(crash)
         elif not event.get("expected"):
@@ -146,9 +150,10 @@ class ProcessIndex:
     def still_down(self, node: str, since: float, until: float) -> Crash | None:
         """Return a crash before ``since`` after which the node was not started again by ``until``."""
         stop_times = [start for start, end in self._stopped.get(node, ()) if start < since and end > until]
-        crashes = (
-            (crash for crash in self.crashes if crash.node == node and crash.t < since) if stop_times else ()
-        )
+        if not stop_times:
+            return None
+        crashes = (crash for crash in self.crashes if crash.node == node and crash.t < since)
+        # The crash that caused the stop may precede it slightly, if the program ran under a wrapper.
         return next((crash for crash in crashes if crash.t >= stop_times[0] - _SAME_CRASH_S), None)
 
     def was_stopped(self, node: str, t: float, slack_s: float) -> bool:

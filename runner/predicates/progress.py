@@ -54,9 +54,10 @@ class Rise(NamedTuple):
 
 
 def rise(series: Series[float] | None, now: float, base: float, start: float = -inf) -> Rise | None:
-    """Measure a fact's increase from ``base`` to ``now``; None if the node does not report it now.
+    """Measure a fact's increase from the time ``base`` to ``now``; None if the node does not report it now.
 
-    Changes count as repeated from ``start`` on.
+    If the fact was not reported at ``base``, the measurement begins at its next report. The result also says
+    whether the fact changed more than once from the time ``start`` on.
     """
     value = series.at(now) if series else None
     if series is None or value is None:
@@ -92,18 +93,24 @@ class IntervalPredicate(NodePredicate):
     """
 
     def timing(self, view: View) -> Timing:
-        """Return the declared or learned interval. A fact cannot rise more often than it is polled."""
+        """Return the fact's usual interval between rises, and the time without a rise that counts as a stall.
+
+        The interval is the declared or else the learned one. The stall time is ``INTERVALS`` times that, or
+        the longest natural gap if the intervals are random or irregular, and at least ``MIN_STALL_S``.
+        """
         learned = view.memory.interval(self.fact)
         interval_s = (
             self.interval.seconds(view.units) if self.interval else learned.rise_s if learned else None
         )
         if interval_s is None:
             return Timing(None, MIN_STALL_S)
+        # A fact cannot be seen to rise more often than it is sampled or polled.
         interval_s = max(interval_s, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
         regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s))
         if self.random is False:
             return regular
         if self.random or self.fact in view.memory.random_facts:
+            # Assume a Poisson process, whose standard deviation equals its mean.
             longest_s = (1 + SPREADS) * interval_s
         else:
             estimator = view.memory.paces.get(self.fact)
@@ -150,12 +157,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return self
 
     def timing(self, view: View) -> Timing:
-        """Return the interval. The stall time allows for the slots that a fault leaves without a proposer."""
+        """Return the interval, and a stall time that allows for slots that a fault leaves empty."""
         timing = super().timing(view)
         if timing.interval_s is None or self.random is False or self.fact not in ("height", "head"):
             return timing
         gap_s = slot_timing.longest_gap(view, self.judged(view)) * timing.interval_s
-        if gap_s <= 2 * timing.stall_s:  # 'during' doubles the stall time
+        # Such gaps occur only in 'during', which allows twice the stall time. Half of the gap is thus enough.
+        if gap_s <= 2 * timing.stall_s:
             return timing
         return Timing(timing.interval_s, gap_s / 2, max(gap_s, timing.possible_gap_s))
 
@@ -172,19 +180,27 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return RequiredRise(self.fact, self.gain)
 
     def fact_to_pace(self, *, throughout: bool) -> str:
-        """Return the fact, unless its interval is declared or irrelevant."""
+        """Return the fact whose block interval must be learned before the faults, or an empty string.
+
+        Nothing needs to be learned if ``interval`` is declared, or if only a total ``gain`` is required.
+        """
         return "" if self.interval or self.gain else self.fact
 
     def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
-        """Return one interval, or the period over which a rate is measured."""
+        """Return how far back the result looks: one block interval or, with ``rate``, several stall times."""
         interval_s = self.rise_interval_s(memory, units)
-        return INTERVALS * max(MIN_STALL_S, INTERVALS * interval_s) if self.rate else interval_s
+        stall_s = max(MIN_STALL_S, INTERVALS * interval_s)
+        return INTERVALS * stall_s if self.rate else interval_s
 
     def examine(self, view: View) -> Evidence:
-        """Measure how much the fact increased at each target node."""
+        """Measure how much the fact increased at each target node, and classify each node.
+
+        Of a node's rise, ``by`` is the increase, and ``seen_s`` the time over which it was measured.
+        """
         timing = self.timing(view)
         required_speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         rises = self._rises(view, timing, required_speed)
+        # Many nodes have equal rises, so classify each distinct rise once.
         outcomes = {
             node_rise: self._outcome(view, node_rise, timing, required_speed)
             for node_rise in set(rises.values())
@@ -203,6 +219,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             nodes=nodes,
             share=self.share,
             remedy=_remedy(timing) if outcomes else "",
+            # The largest shortfall from the required increase, and at least one height.
             distance=max(
                 (
                     max(1.0, (self.gain or required_speed * node_rise.seen_s - 1) - node_rise.by)
@@ -219,13 +236,19 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         )
 
     def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
-        """Return the longest halt that passes in a window that excuses failures of up to ``allowance_s``."""
+        """Return the longest halt that still passes: the allowed pause plus ``allowance_s``.
+
+        ``allowance_s`` is how long the window excuses failures. Return None if there is no such limit,
+        because a total ``gain`` is required or the block interval is unknown.
+        """
         timing = self.timing(view)
         if self.gain is not None or timing.interval_s is None:
             return None
         speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         pause_s = self._max_pause_s(view, timing, speed)
-        if timing.possible_gap_s > pause_s:  # A longer pause is a coverage gap, and a brief one is excused.
+        # If the intervals may be irregular, a longer pause is only a coverage gap. Gaps are excused for up to
+        # the time resolution.
+        if timing.possible_gap_s > pause_s:
             allowance_s = max(allowance_s, resolution_s(view.sample_s))
         return ProgressLimit(self.fact, timing.interval_s, pause_s + allowance_s)
 
@@ -242,18 +265,26 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 yield node, resumed_at + limit.longest_halt_s
 
     def _rises(self, view: View, timing: Timing, required_speed: float) -> dict[str, Rise | None]:
-        """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""
+        """Measure the fact's recent increase at each target; None for a node that does not report the fact.
+
+        Each measurement looks back ``lookback_s``, but not beyond ``earliest``. Except in ``after`` and
+        ``before``, which have a deadline, recently stopped nodes are left out.
+        """
         now, series = view.now.t, view.memory.series(self.fact)
         allowance_s = self._max_pause_s(view, timing, required_speed)
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
         earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
+        # A speed is measured inside the window, but may reach back one stall time while the window is young.
         if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, now - timing.stall_s))
+        # A speed is averaged over several stall times, and over long enough to require several blocks.
         lookback_s = (
             max(INTERVALS * timing.stall_s, INTERVALS / required_speed) if required_speed else allowance_s
         )
+        # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.
         if timing.interval_s is None and view.phase in ("before", "trigger"):
             lookback_s = inf
+        # A gain is the total since the fault first took effect, or since the window opened.
         if self.gain is not None:
             earliest, lookback_s = view.effect(first=True), inf
         rises: dict[str, Rise | None] = {}
@@ -283,31 +314,39 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if key not in cache:
                 cache[key] = rise(series.get(node), now, max(start, now - lookback_s), start)
             rises[node] = cache[key]
+            # A flapping fault reopens the window, which must not restart the measurement of a stall.
             if view.reopened is not None and self.gain is None:
                 rises[node] = self._stall_across_flaps(view, node, allowance_s) or rises[node]
         return rises
 
     def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
-        """Return a pause that several stops of a node interrupted, if the node ran for long enough in it.
+        """Return the node's rise of zero if the fact has stalled across two or more stops; otherwise None.
 
-        The time for which the node was stopped is granted once more to catch up, up to ``allowance_s``.
+        It is a stall if the node ran for ``allowance_s`` without a change, plus time to catch up. That extra
+        time equals the time for which the node was stopped, up to ``allowance_s``.
         """
         series, now = view.memory.series(self.fact).get(node), view.now.t
         if series is None or series.at(now) is None:
             return None
-        base = max(series.unchanged_since(), view.effect(first=True))
+        pause_start = max(series.unchanged_since(), view.effect(first=True))
         stops = [
-            (max(down_from, base), down_to or now)
+            (max(down_from, pause_start), down_to or now)
             for down_from, down_to in view.memory.down.get(node, ())
-            if (down_to or now) > base
+            if (down_to or now) > pause_start
         ]
         stopped_s = sum(end - start for start, end in stops)
-        if len(stops) < 2 or now - base - stopped_s < allowance_s + min(allowance_s, stopped_s):
+        running_s, catch_up_s = now - pause_start - stopped_s, min(allowance_s, stopped_s)
+        if len(stops) < 2 or running_s < allowance_s + catch_up_s:
             return None
-        return rise(series, now, base)
+        return rise(series, now, pause_start)
 
     def _stall_across_flaps(self, view: View, node: str, allowance_s: float) -> Rise | None:
-        """Return a pause that began in an earlier flap, and has lasted longer than allowed."""
+        """Return the node's measurement if the fact has not risen in the last ``allowance_s``; otherwise
+        None.
+
+        This time may span several activations of a flapping fault. It must lie after the first activation,
+        and the node must have been running and observed throughout, give or take half a sample.
+        """
         base = view.now.t - allowance_s
         if base < view.effect(first=True) or view.memory.was_down(node, base):
             return None
@@ -320,7 +359,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         )
 
     def _max_pause_s(self, view: View, timing: Timing, required_speed: float) -> float:
-        """Return the longest allowed pause. It is doubled under a fault, as faulted proposers miss turns."""
+        """Return the longest time that the fact may go without a rise.
+
+        That is the stall time or, if longer, the time after which a block is overdue at ``required_speed``.
+        """
+        # Under a fault, proposers miss their turns, so allow a second stall time and one polling interval.
         extra_s = (
             timing.stall_s + view.memory.visibility.poll_interval_s(self.fact)
             if view.phase == "during"
@@ -375,38 +418,49 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _has_stalled(
         self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
     ) -> bool:
-        """Return whether a pause is long enough to be a stall.
+        """Return whether a pause of ``paused_s`` is long enough to be a stall.
 
-        The limit is shorter where waiting cannot help: when the window closes without any rise in it, and in
-        a recovery that has had no rise yet.
-
-        ``view.last`` means that the window has closed, and ``node_rise.by`` is the increase over ``seen_s``
-        seconds.
+        The limit can be shorter where waiting cannot help: when the window closes without any rise in it, and
+        in a recovery that has had no rise yet.
         """
         if timing.interval_s is None:
             return False
         limit_s = self._max_pause_s(view, timing, required_speed)
-        if view.last and node_rise.by <= 0 and view.now.t - node_rise.seen_s <= view.since + view.sample_s:
-            limit_s = timing.stall_s
-        elif view.last and node_rise.last <= view.since:
-            limit_s = self._max_pause_s(view, timing, 0.0)
-        elif view.phase == "after" and node_rise.by <= 0 and not required_speed:
+        window_has_closed, window_start = view.last, view.since
+        has_not_risen, measured_from = node_rise.by <= 0, view.now.t - node_rise.seen_s
+        if window_has_closed and has_not_risen and measured_from <= window_start + view.sample_s:
+            limit_s = timing.stall_s  # without the extra time under a fault
+        elif window_has_closed and node_rise.last <= window_start:  # the last change preceded the window
+            limit_s = self._max_pause_s(view, timing, 0.0)  # without the extra time for a low required speed
+        elif view.phase == "after" and has_not_risen and not required_speed:
             limit_s = DUE * timing.interval_s
-        return paused_s >= limit_s - (view.sample_s / 2 if node_rise.by <= 0 else 0.0)
+        # Without a rise, the pause is the measured period, which sampling can shorten slightly.
+        jitter_s = view.sample_s / 2 if has_not_risen else 0.0
+        return paused_s >= limit_s - jitter_s
 
     def _undated_gains(self, view: View, nodes: dict[str, NodeEvidence]) -> dict[str, NodeEvidence]:
-        """Find the nodes that reach the required increase only by progress that may precede the window."""
-        series, base = view.memory.series(self.fact), view.effect(first=True)
+        """Return a gap for each failing node that may have reached ``gain`` while it was unobserved.
+
+        Such a node was first observed more than two samples after the measurement should have begun, and has
+        risen by ``gain`` since its last report before that. The rise may or may not precede the window.
+        """
+        series, measure_from = view.memory.series(self.fact), view.effect(first=True)
         return {
             node: (Observed.GAP, f"was not observed when the window opened, and {text}")
             for node, (outcome, text) in nodes.items()
             if outcome is Observed.MISMATCH
-            and (series[node].at(view.now.t) or 0.0) - (series[node].before(base) or 0.0) >= (self.gain or 0)
-            and view.memory.visibility.first_current(node, self.fact, base) > base + 2 * view.sample_s
+            and (series[node].at(view.now.t) or 0.0) - (series[node].before(measure_from) or 0.0)
+            >= (self.gain or 0)
+            and view.memory.visibility.first_current(node, self.fact, measure_from)
+            > measure_from + 2 * view.sample_s
         }
 
     def _confirmations(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> dict[str, float]:
-        """Return, by node, the latest time at which a recovery can start and still include its progress."""
+        """Return, by node, the latest recovery time that its rises confirm; -inf if it has not risen.
+
+        A recovery counts only if the fact rose again well after it began, so this is ``DUE`` intervals before
+        the node's last rise. The result is empty outside ``after``, and with ``gain``.
+        """
         if view.phase != "after" or self.gain is not None:
             return {}
         due_s = DUE * (timing.interval_s or MIN_STALL_S)
@@ -416,11 +470,15 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         }
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
-        """Return the fact's median increase per second before the first fault; 0 if it is unknown."""
+        """Return the fact's median increase per second before the first fault; 0 if it is unknown.
+
+        If no node had enough rises then, the speed follows from the declared or learned block interval.
+        """
         memory = view.memory
         if self.fact in memory.rates:
             return memory.rates[self.fact]
         until = min(view.now.t, memory.first_fault)
+        # Measure from some time before the timeline's zero, at which the steady state was reached.
         since = min(until, view.zero or until) - max(BASELINE_S, 2 * timing.stall_s)
         speeds = [
             speed
@@ -431,6 +489,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             learned = memory.interval(self.fact)
             unit_s = self.interval.seconds(view.units) if self.interval else learned.unit_s if learned else 0
             return 1 / unit_s if unit_s else 0.0
+        # Once the first fault has begun, the result is final and can be cached.
         if until < view.now.t:
             memory.rates[self.fact] = median(speeds)
         return median(speeds)
@@ -450,7 +509,8 @@ def _only_fell(series: Series[float], since: float) -> bool:
 
 
 def _speed(series: Series[float], since: float, until: float) -> float:
-    """Measure the fact's rate of increase, excluding start-up; 0 with fewer than three increases."""
+    """Measure the fact's increase per second between two times; 0 with fewer than three values."""
+    # The first two values of the series belong to the node's start-up.
     span = slice(max(2, bisect_right(series.times, since)), bisect_right(series.times, until))
     points = [
         (t, value)
@@ -481,7 +541,11 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         return Needs((self.fact,), when_idle="holds")
 
     def fact_to_pace(self, *, throughout: bool) -> str:
-        """Return the fact, unless its interval is declared or it must never rise."""
+        """Return the fact whose block interval must be learned before the faults, or an empty string.
+
+        Nothing needs to be learned if ``interval`` is declared, or if the fact must be stalled for the whole
+        run (``throughout``).
+        """
         return "" if self.interval or throughout else self.fact
 
     def examine(self, view: View) -> Evidence:
@@ -491,11 +555,14 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         nodes: dict[str, NodeEvidence] = {}
         # Where a stall is the defect, one early rise must not rule it out for the rest of the window.
         is_defect = view.negated or parse_share(self.share).is_capped
+        # An epoch count rises at fixed times, so fewer intervals prove that it has stalled.
         if timing.interval_s and not is_defect and slot_timing.counts_epochs(view, self.fact):
             timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
         lookback_s = inf if spans_window and not is_defect else timing.stall_s
         excess = 0.0
         for node in self.judged(view):
+            # Measure from the start of the window or of the last stall time, but not from a value that is
+            # left over from an earlier poll.
             base = max(view.span_start if spans_window else -inf, view.now.t - lookback_s)
             base = view.memory.visibility.first_current(node, self.fact, base)
             node_rise = rise(series.get(node), view.now.t, base)
@@ -513,19 +580,26 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         )
 
     def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
-        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided."""
-        base = view.now.t - node_rise.seen_s
-        text = f"{self.fact} rose by {node_rise.by:g} since {view.at(base)}"
+        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided.
+
+        ``node_rise.by`` is the increase over the last ``node_rise.seen_s`` seconds.
+        """
+        measured_from = view.now.t - node_rise.seen_s
+        text = f"{self.fact} rose by {node_rise.by:g} since {view.at(measured_from)}"
         if node_rise.by > self.gain:
             return Observed.MISMATCH, text
-        # A claim about the whole run does not compare the fault with normal operation.
+        # Without the usual interval, a pause may be normal. Only 'always' needs no interval, because it
+        # claims that the fact never rises.
         if timing.interval_s is None and view.phase != "always":
             return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
-        # The earliest time from which a pause counts depends on the phase.
-        since = {"during": min(base, view.effect()), "always": base}.get(
-            view.phase, base if self.gain else 0.0
+        # The pause counts from the start of the measurement or, in 'during', from the fault's effect if that
+        # is earlier. In the other phases, it may reach back to the start of the run, unless ``gain`` is set.
+        earliest = {"during": min(measured_from, view.effect()), "always": measured_from}.get(
+            view.phase, measured_from if self.gain else 0.0
         )
-        paused_s = view.now.t - max(since, series.times[0] if self.gain else series.unchanged_since())
+        # Small rises that ``gain`` allows do not end the pause.
+        pause_start = series.times[0] if self.gain else series.unchanged_since()
+        paused_s = view.now.t - max(earliest, pause_start)
         if paused_s >= timing.stall_s - view.sample_s:
             return Observed.MATCH, text
         return (

@@ -82,10 +82,14 @@ class Propagates(NodePredicate, name="propagates", short="match"):
 
     def examine(self, view: View) -> Evidence:
         """Check the messages whose deadline has just passed, or else the latest one before them."""
-        due, interval_s = view.now.t - self.latency.seconds(view.units), self.interval.seconds(view.units)
+        # A message is due if it was first logged by this time, because its deadline has then passed.
+        due = view.now.t - self.latency.seconds(view.units)
+        interval_s = self.interval.seconds(view.units)
         opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
         # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
-        newly_due_from = due - view.sample_s - max(view.sample_s, view.now.t - view.memory.looked[0])
+        since_previous_sample_s = view.now.t - view.memory.looked[0]
+        newly_due_from = due - view.sample_s - max(view.sample_s, since_previous_sample_s)
+        # Also search one whole message interval, in case no message is newly due.
         since = max(opened, min(newly_due_from, due - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due)
         messages = [message for message in candidates if message.latest > newly_due_from] or candidates[-1:]
@@ -94,7 +98,8 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
             return Evidence(pending=gap) if due - opened < interval_s else Evidence(gaps=(gap,))
-        # Any node may be the origin of a message that reached no other node.
+        # All running nodes' logs must be complete: any node may be the origin of a message that reached no
+        # other.
         view_until_now, earliest = (
             replace(view, until=view.now.t),
             min(message.earliest for message in messages),
@@ -138,14 +143,20 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     def _classify(
         self, view: View, message: Message, receivers: Sequence[str], unread: Mapping[str, Gap]
     ) -> tuple[int, list[str]]:
-        """Return how many receivers certainly got a message in time, and which ones certainly did not."""
+        """Return how many receivers certainly got a message in time, and which ones certainly did not.
+
+        The message was first logged between its ``earliest`` and ``latest``, and each arrival is an
+        (earliest, latest) interval too. ``unread`` has the nodes whose logs have gaps.
+        """
         latency_s, timely, late = self.latency.seconds(view.units), 0, []
         deadline = message.latest + latency_s
         for node in receivers:
             arrival = message.arrivals.get(node)
             if arrival is None or arrival[0] > deadline:
+                # A late or missing line proves a delay only if the log is complete up to the deadline.
                 if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
                     late.append(node)
+            # Take the longest possible delay, but allow for the precision with which both lines are dated.
             elif arrival[1] - message.earliest <= latency_s + 2 * RESOLUTION_S:
                 timely += 1
         return timely, late

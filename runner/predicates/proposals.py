@@ -117,10 +117,13 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         limit = self.at_most
         allowed = limit if isinstance(limit, int) else floor(slots * float(limit[:-1]) / 100 + 1e-9)
         now = view.now.t
+        # A window without a fault may use earlier slots: the sliding period and a small margin.
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
-        # A recovery excuses failures up to the resolution, but a missed slot is no artefact of sampling.
+        # A recovery excuses failures up to the time resolution, but a missed slot is no artefact of sampling.
+        # So in 'after', also check the periods that ended in the last few slots, to make a failure last
+        # longer than that.
         slots_to_report = (
             ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s) if view.phase == "after" else 1
         )
@@ -223,7 +226,8 @@ class Proposed(SlotPredicate, name="proposed"):
 
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
         """Return the validator indices of each beacon node's participant, or why they are not known."""
-        # Deposits add validators later, and their owners are not known.
+        # Take each node's first (time, validator count). Later deposits add validators whose owners are not
+        # known.
         first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
         if not (counts := [int(report[1]) for report in first_reports if report and report[1]]):
             return NO_COUNT
@@ -281,6 +285,7 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
             Observed.MISMATCH,
             f"has a block on the chain of only {with_block} of {len(periods)} beacon nodes",
         )
+    # The participant can only have missed its turn on a chain that has an empty slot.
     if 2 * without_block < len(periods):
         return Observed.PENDING, "has had no turn to propose: no slot was missed"
     return Observed.MISMATCH, f"has no block of {validator_text} on the chain since {view.at(start)}"

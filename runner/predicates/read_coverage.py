@@ -61,7 +61,11 @@ def _readers_of(load: WorkloadHistory, writer: str) -> int:
 
 
 def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
-    """Return the excused recoveries of a reader that overlap the window."""
+    """Return the periods of the window in which a reader that is recovering from a fault need not serve.
+
+    These extend the start-up grace, so there are none unless the scenario's recovery deadline
+    (``recovery_s``) is longer than that grace.
+    """
     loads = view.memory.loads
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
@@ -76,16 +80,22 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
 
 
 def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, list[Span]]) -> Iterator[Gap]:
-    """Yield each interval in which two reads of a writer's keys were due but the reader never responded."""
+    """Yield a gap for each period in which a reader served no read of a writer's keys.
+
+    The period must have had enough acknowledged writes for two such reads to be due.
+    """
     reads = load.reads
     for writer, stream in load.streams.items():
+        # Each write is read at ``fanout`` readers in turn, so this many writes give every reader two turns.
         needed = 2 * ceil(_readers_of(load, writer) / reads.fanout)
         if len(stream.acknowledged) < needed:
             continue
         for reader in reads.readers:
+            # A node reads its own writes only if it is the only reader.
             if reader == writer and len(reads.readers) > 1:
                 continue
             for start, end in _silences(load, view, writer, reader, recovering[reader]):
+                # Leave out the writes near the edges, whose reads may fall outside the silent period.
                 inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
                 if stream.acknowledged_between(*inner_span) >= needed:
                     detail = f" ({reads.failures[reader]})" if reader in reads.failures else ""
@@ -119,6 +129,7 @@ def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
         (t for times in times_by_pair for t in times.times(view.since, view.now.t)[-1:]), default=until
     )
     unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
+    # Require both a long silence and many writes that were acknowledged during it.
     if until - last_read > load.timeout + STOPPED_S and unread >= _OLD_ENOUGH:
         text = f"nothing was read back since {view.at(last_read)}, although {unread} writes were acknowledged"
         yield Gap(text, "check the workload's 'read' request")

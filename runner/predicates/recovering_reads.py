@@ -20,15 +20,19 @@ def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> l
     """
     intervals: list[Span] = []
     excused = loads.excused.get(node, ())
-    for end in sorted({end for _, end in excused}):
-        next_read, deadline = bisect_left(reads, end), end - STARTUP_GRACE_S + loads.recovery_s
-        if next_read == len(reads) or any(
-            other_start <= end < other_end for other_start, other_end in excused
-        ):
+    for grace_end in sorted({end for _, end in excused}):
+        next_read = bisect_left(reads, grace_end)
+        if next_read == len(reads):  # the node never served again
             continue
-        until = min([reads[next_read], *(start for start, _ in excused if start > end)])
-        if end + RESOLUTION_S < until <= deadline:
-            intervals.append((end, until))
+        if any(start <= grace_end < end for start, end in excused):  # another excused period continues
+            continue
+        # The deadline counts from the end of the fault, which is where the grace began.
+        deadline = grace_end - STARTUP_GRACE_S + loads.recovery_s
+        # The recovery ends at the next read, or when the next excused period begins.
+        until = min([reads[next_read], *(start for start, _ in excused if start > grace_end)])
+        # A silence within the time resolution needs no excuse.
+        if grace_end + RESOLUTION_S < until <= deadline:
+            intervals.append((grace_end, until))
     return intervals
 
 

@@ -85,10 +85,16 @@ class _NodeReorgs:
         self._top, self._tip_seen = -1, -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
-        """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg."""
+        """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg.
+
+        ``tip`` is the reported (height, hash), if any, and ``self.tip`` the node's previous height.
+        """
+        # A fall after a restart is a rewind: the node may just replay its chain. The restart may be recorded
+        # up to a second after this report.
         if tip and tip[0] < self.tip and any(self._tip_seen < restart <= t + 1 for restart in restarts):
             self.rewind = _Rewind(t, max(self.tip, self.rewind.tip if self.rewind else 0), -1, t)
         elif tip and tip[0] < self.tip:
+            # Any other fall abandons the blocks above the new tip.
             self.reorgs.append(_Reorg(self._tip_seen, t, tip[0] + 1, self.tip, self.tip))
             self._blocks = {h: block for h, block in self._blocks.items() if h <= tip[0]}
             self._top = self.tip = tip[0]
@@ -97,6 +103,7 @@ class _NodeReorgs:
         if tip:
             if self.rewind and tip[0] >= self.rewind.tip:
                 self.rewind = None  # from here on, the former tip is read again like any other
+            # The node left a tip that has not been read again, so a reorg to a longer chain could be hidden.
             if self.verified < self.tip < tip[0]:
                 self.unverified_since = min(self.unverified_since, t)
                 self.jumps.append((t, self.tip))
@@ -112,7 +119,8 @@ class _NodeReorgs:
         if not self._empty:
             return least, most
         span = range(reorg.intact + 1, reorg.top + 1)
-        # Empty slots are not blocks. For speed, iterate over the smaller of the span and the known heights.
+        # Empty slots are not blocks, so find the heights that were seen with and without a block before the
+        # reorg. For speed, iterate over the smaller of the span and the known heights.
         filled, empty = (
             {
                 height
@@ -129,6 +137,8 @@ class _NodeReorgs:
         old, first_seen = self._blocks.get(height), t
         (self._empty if digest == EMPTY else self._filled).setdefault(height, t)
         if old is not None and old.first_seen < t:
+            # Reading an earlier block again also checks the advances of the tip (``jumps``) since it was
+            # first seen.
             self.verified, self.unverified_since = max(self.verified, height), inf
             while self.jumps and old.first_seen < self.jumps[-1][0]:
                 self.jumps.pop()
@@ -137,7 +147,7 @@ class _NodeReorgs:
             elif digest != EMPTY:
                 first_seen = old.first_seen
                 self._kept(t, height, old)
-        self._blocks[height] = _Block(digest, first_seen, t, height < tip)
+        self._blocks[height] = _Block(digest, first_seen, last_seen=t, is_buried=height < tip)
 
     def _since(self, block: _Block) -> list[_Reorg]:
         """Return the reorgs noticed since a block was last seen, oldest first."""
@@ -148,12 +158,15 @@ class _NodeReorgs:
 
     def _replaced(self, t: float, height: int, old: _Block) -> None:
         """Record a replaced block: as the end of a rewind, as part of a known reorg, or as a new reorg."""
+        # The node restarted below its former tip (a rewind), and has now replaced a block from before that.
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
                 _Reorg(rewind.t, t, height, max(height, rewind.tip), self._top, rewind.replayed)
             )
             self.rewind = None
             return
+        # Widen a reorg that was noticed after the old block was last seen, and that may have covered its
+        # height.
         for reorg in self._since(old):
             is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
             if is_inside and not self._is_separate(reorg, height, old):
@@ -164,23 +177,24 @@ class _NodeReorgs:
         self.reorgs.append(_Reorg(old.last_seen, t, height, height, top, is_buried=old.is_buried))
 
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
-        """Check whether the lower of two replaced blocks may have been orphaned by a block between them.
+        """Return whether the replaced block ``old`` at ``height`` may belong to another reorg than ``reorg``.
 
-        If so, the block ``old`` at ``height`` belongs to another reorg than ``reorg``. A buried block had a
-        descendant, so it was not a lone orphan.
+        That is possible if the lower of the replaced blocks had no descendant (was not buried), and a block
+        between them was already known when the higher one was last seen. That block may have orphaned the
+        lower one on its own.
         """
         if height < reorg.lowest:
-            is_buried, low, high, seen_at = old.is_buried, height, reorg.lowest, reorg.after
+            lower_is_buried, low, high, higher_seen_at = old.is_buried, height, reorg.lowest, reorg.after
         else:
-            is_buried, low, high, seen_at = (
+            lower_is_buried, low, high, higher_seen_at = (
                 reorg.is_buried or reorg.lowest < reorg.highest,
                 reorg.highest,
                 height,
                 old.last_seen,
             )
         between = (block for h, block in self._blocks.items() if low < h < high)
-        return not is_buried and any(
-            block.digest != EMPTY and block.first_seen <= seen_at for block in between
+        return not lower_is_buried and any(
+            block.digest != EMPTY and block.first_seen <= higher_seen_at for block in between
         )
 
     def _kept(self, t: float, height: int, old: _Block) -> None:
@@ -223,7 +237,10 @@ class Reorgs:
         self._queued.append((inf, (node,), (), None))
 
     def depth(self, node: str, since: float, now: float, sample_s: float) -> Depth:
-        """Return the bounds on the node's deepest reorg from ``since`` on."""
+        """Return the bounds on the node's deepest reorg from the time ``since`` on.
+
+        Where a reorg may have gone unobserved, it adds only to the upper bound.
+        """
         self._catch_up()
         node_reorgs = self._nodes.get(node) or _NodeReorgs()
         search_s = SEARCH_SAMPLES * sample_s
@@ -232,10 +249,14 @@ class Reorgs:
             for reorg in node_reorgs.reorgs
             if reorg.noticed >= since
         ]
+        # The node restarted below its former tip. Any block that it has not replayed yet may still be
+        # replaced.
         if rewind := node_reorgs.rewind:
             depths.append(Depth(0, rewind.tip - rewind.replayed, now - rewind.checked < search_s))
         if now - node_reorgs.unverified_since > REREAD_SAMPLES * sample_s:
             depths.append(Depth(0, node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
+        # A jump is (time, former height) of an advance after which no earlier block was read again. Take the
+        # latest one for which that re-read is overdue.
         old_jump_count = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
         if old_jump_count and node_reorgs.jumps[old_jump_count - 1][0] >= since:
             # The jump may have replaced the whole chain.

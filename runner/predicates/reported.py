@@ -48,9 +48,10 @@ def current_graph(view: View, graph: str) -> ReportedGraph:
 
 
 def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) -> Evidence:
-    """Examine a graph. If its lists were mutual, return the worse result with or without one-sided edges.
+    """Examine a graph with and without the edges that only one end lists, and return the worse result.
 
-    An edge that only one end still lists neither connects the two nodes nor shows that they have parted.
+    Such an edge neither connects the two nodes nor shows that they have parted. This applies only to a
+    reported graph whose peers listed each other in the baseline; any other is examined once.
     """
     evidence = examine(view)
     baseline = graph_baseline(view) if graph in view.now.reported else None
@@ -61,13 +62,19 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     mutual_snapshot = replace(
         view.now, reported={**view.now.reported, graph: ReportedGraph(lists, reported.unknown)}
     )
-    return (min if view.negated else max)(
-        evidence, examine(replace(view, now=mutual_snapshot)), key=_failures
-    )
+    mutual_evidence = examine(replace(view, now=mutual_snapshot))
+    # Under 'not', the result with fewer failures is the worse one.
+    if view.negated:
+        return min(evidence, mutual_evidence, key=_failures)
+    return max(evidence, mutual_evidence, key=_failures)
 
 
 def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
-    """Return each node's peers that do not list it. Except for a recovery, polling delays are allowed for."""
+    """Return, by node, the peers that it lists although their own current lists omit it.
+
+    Two lists are polled at different times, so such a pair counts only once it has lasted longer than a
+    polling interval plus the time resolution. In ``after``, it counts at once.
+    """
     current, one_sided = current_graph(view, graph), dict[str, list[str]]()
     poll_s = view.memory.visibility.poll_interval_s(list_fact(graph))
     for (node, peer), since in current.one_sided.items():
@@ -104,6 +111,7 @@ def within_coverage(
     known_edges_suffice = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
     pending = all(outcome is Observed.PENDING for outcome, _ in missing.values())
     gap = Observed.PENDING if pending else Observed.GAP, f"depends on the peer list of {names(list(missing))}"
+    # The evidence is about the whole graph, so it either stands or becomes a gap at every target.
     if evidence.nodes is None:
         if known_edges_suffice and missing.keys().isdisjoint(targets):
             return evidence

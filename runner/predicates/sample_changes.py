@@ -92,6 +92,7 @@ class SampleChanges:
                 self._add(nodes, name, value, points.get(name) or ())
             elif isinstance(value, str | bool):
                 self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
+        # Blocks can also be reported without a new tip, for example by a query by height.
         for name, fact_points in points.items():
             if (
                 fact_points
@@ -115,7 +116,8 @@ class SampleChanges:
         group = self._points.get(key)
         if group is None:
             group = self._points[key] = None if tip is None else point_of(tip), other_blocks, []
-        group[2].append(nodes)
+        _, _, node_groups = group
+        node_groups.append(nodes)
 
     def _joined(self, parts: Parts) -> Sequence[str]:
         """Concatenate groups of nodes, in the order of the sample."""
@@ -129,6 +131,7 @@ def _group_changes(
 ) -> Iterator[tuple[list[str], Any, Any]]:
     """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
     names = None if retained_facts is None else tuple(retained_facts)
+    # ``...`` stands for an unchanged fact, because None means that a fact is no longer reported.
     defaults = (...,) * len(names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
     by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.

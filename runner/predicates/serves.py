@@ -103,18 +103,26 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return self
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Compare the latest requests with the baseline."""
+        """Compare the success rate and the latency of the latest requests with those before the faults.
+
+        ``baseline.seen`` has the earlier requests, and ``baseline.busy`` means that the load generator was
+        late or short of CPU during them.
+        """
         running = view.judged(self)
         if not running:
             return Evidence(nodes={})
         recipients = [node for node in running if node in load.streams]
         if not recipients:
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
+        # Evaluate as of the latest time for which all responses are recorded.
         now = min(view.now.t, load.known_until(recipients))
-        if load.whole and now > load.stopped:  # the workload ended on purpose, unless that was long ago
+        # In a finished run (``whole``), evaluate as of the workload's end, unless that was long ago.
+        if load.whole and now > load.stopped:
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
+        # Count only requests since the workload started (``load.at``), the window opened and the fault took
+        # effect.
         since = max(load.at, view.since, view.onset or 0.0) if view.phase != "before" else load.at
         start = max(since, now - recent_s(load, len(recipients)))
         recent = tally((load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients)
@@ -125,6 +133,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
         evidence = self._compared(load, recent, baseline.seen, load.late_s(recipients, start, now), view)
+        # A summary means a pass. It must not depend on a baseline that a busy host made worse.
         if evidence.summary and baseline.busy and not self._passes_best_baseline(recent, baseline, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
@@ -136,23 +145,31 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return replace(evidence, coverage=(requests,))
 
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
-        """Return the requests to the same nodes in the steady state, without the warm-up."""
+        """Return the outcomes of the requests to ``recipients`` before the first fault, to compare with.
+
+        Return a gap if too few requests were due then, or none was acknowledged. The baseline is empty in the
+        ``before`` phase, which has nothing earlier to compare with.
+        """
         if view.phase == "before":
             return Baseline()
-        calm_from, first_fault = view.memory.loads.calm
-        end = min(first_fault, load.stopped if load.whole else view.now.t)
-        # A node that is started later has no baseline of its own.
+        fault_free_from, first_fault = view.memory.loads.calm
+        run_has_finished = load.whole
+        end = min(first_fault, load.stopped if run_has_finished else view.now.t)
+        # A node that is started later has no baseline of its own. If that applies to all, use the others.
         recipients = _running_at(view, recipients, end) or _running_at(view, load.streams, end) or recipients
-        key = (*recipients, end)
-        if key not in load.calm:
-            if load.ready is not None and calm_from <= view.zero:
-                calm_from = max(load.ready, calm_from - view.lately_s)
-            load.calm[key] = _measure_baseline(
-                load, recipients, max(load.at, calm_from, end - MAX_BASELINE_S), end
-            )
-        measured = load.calm[key].seen
+        cache, key = load.calm, (*recipients, end)
+        if key not in cache:
+            workload_start, warm_up_end = load.at, load.ready
+            timeline_start, steady_hold_s = view.zero, view.lately_s
+            # The steady state had already held for a while when the timeline started. Include that time, but
+            # not the workload's warm-up.
+            if warm_up_end is not None and fault_free_from <= timeline_start:
+                fault_free_from = max(warm_up_end, fault_free_from - steady_hold_s)
+            start = max(workload_start, fault_free_from, end - MAX_BASELINE_S)
+            cache[key] = _measure_baseline(load, recipients, start, end)
+        measured = cache[key].seen
         if measured.due >= MIN_REQUESTS and measured.acknowledged:
-            return load.calm[key]
+            return cache[key]
         if measured.due >= MIN_REQUESTS:
             return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", CHECK_SEND)
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
@@ -161,7 +178,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     def _compared(
         self, load: WorkloadHistory, recent: Tally, baseline: Tally, late_s: float, view: View
     ) -> Evidence:
-        """Compare the success rate and the median latency; ``baseline`` is empty before the faults."""
+        """Compare the success rate and the median latency; ``baseline`` is empty before the faults.
+
+        A failure is only a gap if unsent or unrecorded requests (``missed``) can explain it, or if the load
+        generator's greatest delay (``late_s``) can.
+        """
         usual_rate = _success_rate(baseline)
         required = self.share * usual_rate * recent.due - 1e-9
         median, limit = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
@@ -178,9 +199,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
         too_few_acked = recent.acknowledged < required
         lateness_explains = late_s > LATE_S and self._timeouts_explain(recent, baseline)
-        if lateness_explains or (
-            not too_few_acked and median is not None and median - 1000 * late_s <= limit
-        ):
+        slow_only_by_lateness = not too_few_acked and median is not None and median - 1000 * late_s <= limit
+        if lateness_explains or slow_only_by_lateness:
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
         if too_few_acked:
             text += f"; {in_percent(self.share * usual_rate)} wanted"
@@ -190,14 +210,21 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Evidence(counterexample=text, distance=(median or 0.0) - limit, unit="ms")
 
     def _timeouts_explain(self, recent: Tally, before: Tally) -> bool:
-        """Return whether time-outs alone explain the failure. A busy host causes no error responses."""
-        return recent.due - recent.rejected >= self.share * _success_rate(before) * recent.due - 1e-9
+        """Return whether the success rate would be met if all requests but the rejected ones had succeeded.
+
+        A busy host can then explain the failure, because it causes time-outs but no error responses.
+        """
+        required = self.share * _success_rate(before) * recent.due - 1e-9
+        return recent.due - recent.rejected >= required
 
     def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
         """Return whether the requests also pass against the best baseline that an idle host might show."""
         before = baseline.seen
+        # On an idle host, the median would lack the CPU wait and the load generator's delay, but would not
+        # beat the fastest responses.
         unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
         best_ms = max(before.quantile_ms(FASTEST) or 0.0, unloaded_ms)
+        # On an idle host, only the rejected requests would have failed.
         best_rate = 1 - before.rejected / before.due
         median, limit = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
         return recent.acknowledged >= self.share * best_rate * recent.due - 1e-9 and (median or 0.0) <= limit
@@ -221,10 +248,16 @@ def _success_rate(before: Tally) -> float:
 
 
 def _measure_baseline(load: WorkloadHistory, recipients: list[str], start: float, end: float) -> Baseline:
-    """Return the requests of an interval, without those of late or busy periods if enough others remain."""
-    # The last requests were still in flight when the first fault began.
+    """Return the outcomes of the requests between two times, for use as a baseline.
+
+    Periods in which the load generator was late or short of CPU are left out. If too few requests remain, all
+    are used, and the baseline is marked ``busy`` if that adds any.
+    """
     median_ms = tally((load.streams[node], start, end) for node in recipients).quantile_ms(0.5) or 0.0
-    end = min(end, max(end - 2 * median_ms / 1000, start + recent_s(load, len(recipients))))
+    # Drop the last requests, which were still in flight when the first fault began, but keep enough others.
+    in_flight_from = end - 2 * median_ms / 1000
+    earliest_end = start + recent_s(load, len(recipients))
+    end = min(end, max(in_flight_from, earliest_end))
     on_time = tally(
         part for node in recipients for part in load.streams[node].on_time(start, end, BASELINE_LATE_S)
     )
@@ -237,7 +270,7 @@ def _measure_baseline(load: WorkloadHistory, recipients: list[str], start: float
 
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
-    """Return the nodes that were not down just before ``t``."""
+    """Return the nodes that were running at some time in the ``RECENT_S`` before ``t``."""
     down, before = view.memory.down, t - RECENT_S
     return [
         node

@@ -74,9 +74,14 @@ class SlotChains:
         tip = self.tip(node)
         if tip is None:
             return None
+        # Convert both times to slots, relative to the head's slot and the time at which it was first
+        # ``seen``.
         first = tip.slot + ceil((start - tip.seen) / slot_s)
         last = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
-        first, last = (first, max(last, tip.slot)) if limit is None else (max(first, last - limit + 1), last)
+        if limit is None:
+            last = max(last, tip.slot)
+        else:
+            first = max(first, last - limit + 1)
         links = list(self.walk(node, first))
         # Missed slots are those after the head, and the empty slots below each block, within the period.
         missed = max(0, last - max(tip.slot, first - 1))

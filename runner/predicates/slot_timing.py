@@ -34,10 +34,13 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
     sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
     clients = {client for node in targets for client in (node, *layers.partners(node))}
+    # The stake that can propose on each side with a target, or on every side if none has one. A proposer
+    # needs all clients of its participant.
     active_stakes = (
         sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
         for side in [side for side in sides if side & clients] or sides
     )
     filled_fraction = min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
-    # The shortest run of missed slots whose probability is at most ``RARE``, plus one.
+    # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which
+    # that is at most ``RARE``, plus the slot of the next block.
     return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if filled_fraction < 1 - 1e-9 else 0

@@ -98,7 +98,11 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
 
 
 def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
-    """Excuse the facts that a node cannot report yet during its start-up grace. Reported values count."""
+    """Excuse the facts that a node cannot report yet during its start-up grace. Reported values count.
+
+    A node that responds without the fact is left out of the result. If it was never seen to become ready
+    (``unconfirmed``), it is a gap instead. Windows with a deadline of their own have no grace.
+    """
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
     by_node = dict(nodes)
@@ -112,7 +116,12 @@ def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mappin
 
 
 def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | None) -> NodeEvidence | None:
-    """Return the gap in a node's history, if any. ``unobserved`` is the gap at this instant."""
+    """Return the gap that keeps a node from passing a check of its whole history, or None.
+
+    ``unobserved`` is the node's gap at this instant, if any. It counts for a running node in ``after``, or if
+    the node's first poll in the window is pending. Otherwise, only a gap in the window's history or a failed
+    final audit counts.
+    """
     if unobserved and view.is_running(node) and (view.phase == "after" or unobserved[0] is Observed.PENDING):
         return unobserved
     rules = observations.incomplete_history, observations.failed_audit
@@ -155,6 +164,7 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     counts = Counter(outcome for outcome, _ in nodes.values())
     matching, examined = counts[Observed.MATCH], counts[Observed.MATCH] + counts[Observed.MISMATCH]
     results = possible_results(share, matching, total - examined, total)
+    # Two possible results mean that the unobserved nodes decide.
     if len(results) == 2 or not examined:
         finding = _undecided(evidence, nodes, counts)
         finding = finding._replace(
@@ -163,6 +173,7 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     else:
         finding = _decided(evidence, nodes, share, matching, holds=True in results)
         finding = finding._replace(silent_since=max(overdue.values(), default=None))
+    # The result is as recent as the last poll of the nodes that it rests on.
     deciding = (
         node for node, (outcome, _) in nodes.items() if share.is_capped or _ANSWERS[outcome] is finding.answer
     )
@@ -200,10 +211,16 @@ def _undecided(evidence: Evidence, nodes: Mapping[str, NodeEvidence], counts: Co
 def _blocking_silence(
     share: Share, counts: Counter[Observed], silent: Mapping[str, float], *, negated: bool
 ) -> float | None:
-    """Return since when enough nodes have been silent to keep the expression from holding."""
+    """Return since when so many nodes have been silent that the expression cannot hold; None if too few are.
+
+    ``silent`` maps each silent node to the start of its silence, and ``counts`` has the number of nodes by
+    outcome.
+    """
     total, matching = counts.total(), counts[Observed.MATCH]
     unknown = total - matching - counts[Observed.MISMATCH]
-    # The expression can hold despite k silent nodes if k + 1 consecutive counts all give the wanted result.
+    # Try each number of undecided nodes that might pass. The expression can hold despite k silent nodes only
+    # if k + 1 consecutive numbers all give the wanted result. So the longest such streak is the number of
+    # silent nodes that blocks it.
     longest_streak = streak = 0
     for passing in range(unknown + 1):
         streak = streak + 1 if share.accepts(matching + passing, total) is not negated else 0
@@ -223,7 +240,10 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
 
 
 def _despite_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
-    """Make a result unknown if a lost host or failed command would produce it even on a correct network."""
+    """Make a result unknown if a lost host or failed command would produce it even on a correct network.
+
+    That applies to the result that idle nodes produce, and to any result that rests on silent nodes.
+    """
     idle_answer = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
     if finding.answer is not idle_answer and finding.silent_since is None:
         return finding

@@ -13,12 +13,15 @@ if TYPE_CHECKING:
 
 
 def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float) -> bool:
-    """Return whether a node restarted after ``since``, and at ``t`` still had its last stored block.
+    """Return whether a node restarted after ``since``, and at ``t`` still had its last stored finalized
+    block.
 
-    That is the last block of ``fact`` that was also its checkpoint, in the fact with the other unit.
+    A beacon node stores its finality later than it reports it, so a restart may lose the latest step. This
+    applies only to a fact such as ``finalized_slot``. A block of it counts as stored if the node had also
+    reported its hash as the checkpoint (``finalized``) before the restart.
     """
     memory, declared = view.memory, view.memory.layers.of(node)
-    checkpoint = fact.rpartition("_")[0]
+    checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
     restarts = [restart for restart in memory.restarts.get(node, ()) if since <= restart <= t]
     if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
@@ -26,8 +29,9 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     if blocks is None or checkpoints is None:
         return False
     reports = (report for hashes in checkpoints.reports.values() for report in hashes.items())
-    roots = {root for root, reporters in reports if reporters.get(node, t) < restarts[-1]}
+    stored_hashes = {root for root, reporters in reports if reporters.get(node, t) < restarts[-1]}
     stored_height = max(
-        (height for height, hashes in blocks.reports.items() if not roots.isdisjoint(hashes)), default=None
+        (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),
+        default=None,
     )
     return stored_height is not None and (memory.number(fact, node, t) or 0.0) >= stored_height

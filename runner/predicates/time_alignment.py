@@ -12,18 +12,23 @@ if TYPE_CHECKING:
 
 
 def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
-    """Return the request times of the responses that are from an earlier sample than the newest one."""
+    """Return the poll time of each node whose value of a fact is from an earlier sample than the newest."""
     polls = view.memory.visibility.polls.get(fact)
     if not polls or not nodes:
         return {}
+    # A poll is (request time, arrival time). A node without polls reports the fact with every sample.
     times = {node: polls[node][-1][0] if node in polls else view.now.t for node in nodes}
     newest = max(times.values())
     return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
 
 
 def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
-    """Return, for each node with an older response, the greatest value among ``nodes`` at that time."""
-    older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}  # few distinct times
+    """Return, for each node whose response is older than the others, the highest value of a fact back then.
+
+    A node's lag must be measured against that value, because the others have advanced since it was polled.
+    """
+    # Round the poll times, so that few maxima need to be computed.
+    older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}
     top_by_time = {
         t: max((view.memory.number(fact, node, t + view.sample_s / 2) or 0.0) for node in nodes)
         for t in set(older.values())

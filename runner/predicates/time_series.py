@@ -18,7 +18,9 @@ class Series(Generic[Value]):
     values: list[Value | None] = field(default_factory=list)
 
     def add(self, t: float, value: Value | None) -> None:
-        """Append a value, unless it equals the previous value."""
+        """Append a value, unless it equals the previous value. A value for the same time replaces the last
+        one.
+        """
         if self.values and self.times[-1] == t:
             self.values[-1] = value
         elif not self.values or self.values[-1] != value:
@@ -110,6 +112,8 @@ class Column:
         if any(last is None or last > value for last in previous_values):
             for node in nodes:
                 last = self._now.get(node)
+                # ``_now`` has None for a node that stopped reporting. Compare with its last value before
+                # that.
                 if last is None and node in self._now:
                     last = self.series()[node].last()
                 if last is not None and last > value:
@@ -121,7 +125,7 @@ class Column:
     def gone(self, t: float, node: str) -> None:
         """Record that a node stopped reporting the fact."""
         if node in self._now:
-            self.series()
+            self.series()  # applies the queued values first
             self._add(t, None, [node])
             self._now[node] = None
 

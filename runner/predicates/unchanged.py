@@ -31,12 +31,15 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         return Evidence(summary=f"{self.fact} did not change", nodes=nodes, share=self.share)
 
     def _baseline_time(self, view: View, node: str) -> float:
-        """Return when the value that must not change was valid.
+        """Return the time at which to take the node's value that must not change.
 
-        An older report is a valid baseline if no fault came after it, or the node was stopped since.
+        This is normally the node's first observation in the window. In ``always``, and for a node that was
+        stopped when the window opened, it is the opening itself, so that the last earlier report is used.
         """
         since, memory = view.since, view.memory
         if view.phase == "after":
+            # An 'after' window opens only once the node is back. If it restarted just before, use the value
+            # from before that restart, so that a change across the restart counts.
             recent = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
             if restarts := [t for t in memory.restarts.get(node, ()) if recent <= t <= since]:
                 return restarts[0]

@@ -33,6 +33,8 @@ class Up(NodePredicate, name="up"):
             if not view.is_running(name):
                 return Observed.MISMATCH, f"is {node.status}"
             if node.unready is not None and node.answers:
+                # The start-up grace does not apply in a window with a deadline, or to explicitly selected
+                # targets.
                 in_grace = node.grace != "none" and not (view.has_deadline or has_selector(self))
                 outcome = Observed.GAP if in_grace else Observed.MISMATCH
                 return outcome, "is not ready" + (f" ({node.unready})" if node.unready else "")

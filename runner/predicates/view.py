@@ -23,10 +23,10 @@ class View(Instant):
     """An instant of a window, with queries for targets and facts."""
 
     def effect(self, *, first: bool = False) -> float:
-        """Return the time of the first sample after the fault took effect, or else the window's start.
+        """Return when observations begin to reflect the fault: one sampling interval after it took effect.
 
-        For a flapping fault, ``first`` selects its first activation (``counted``) instead of its latest
-        (``onset``).
+        Outside ``during``, return the window's start. For a flapping fault, ``first`` selects its first
+        activation (``counted``) instead of its latest (``onset``).
         """
         start = self.counted if first else self.onset
         return self.since if start is None else start + self.sample_s
@@ -112,6 +112,8 @@ class View(Instant):
     def _ran_earlier(self, node: str) -> bool:
         """Return whether a stopped node was observed in the window, or should have been."""
         spans = self.memory.down.get(node)
+        # The node's last downtime must have begun inside the window. The empty fact below means the node
+        # itself.
         if not spans or spans[-1][0] <= self.since:
             return False
         unseen = observations.is_never_observed(self, node, "")
@@ -124,8 +126,12 @@ class View(Instant):
     def lacks(self, name: str, fact: str) -> NodeEvidence:
         """Describe a node that does not report a fact, with the cause if it is known."""
         reason = self.node(name).why
+        # A computed fact is explained by the reported fact behind it. Words after the fact's name are
+        # dropped.
         source_fact = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
         if self.node(name).answers and (errors := self.memory.fact_errors.get(name)) is not None:
+            # Prefer the error of this fact's own query to the node's overall error. ``head`` also provides
+            # ``height``.
             sources = (fact, source_fact, "head" if source_fact == "height" else source_fact)
             reason = next((errors[source] for source in sources if source in errors), "")
         if not reason and source_fact not in self.memory.known:

@@ -59,11 +59,18 @@ class Visibility:
             self.polls[polled_fact][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
-        """Record when the facts that arrived at ``t`` were polled; None means with every sample."""
+        """Record a node's response that arrived at ``t``, for facts that may be polled less often than
+        sampled.
+
+        ``requested`` maps each fact to the time of its request, or to None if it now comes with every sample.
+        """
         for fact, requested_at in requested.items():
             polls_by_node = self.polls.setdefault(fact, {})
+            # A single poll from before a silence says nothing about the polling interval, so discard it.
             if self._lone_polls.get(node, {}).pop(fact, None):
                 polls_by_node.pop(node, None)
+            # The fact was unobserved from when this response was due. Insert that interruption at the front,
+            # because the last one may still be open.
             if (due := self.due(node, fact)) < t:
                 self._spans.setdefault((node, fact), []).insert(0, (due, t))
             if requested_at is None:
@@ -79,7 +86,10 @@ class Visibility:
                 self._lone_polls.setdefault(node, {})[fact] = polls_by_node.pop(node)[0]
 
     def due(self, node: str, fact: str) -> float:
-        """Return when the next response of a slow poll is late, so that the last value no longer counts."""
+        """Return the time at which a node's next poll of a fact is overdue, so that its last value expires.
+
+        Return inf if there are too few polls to know their interval. A poll is (request time, arrival time).
+        """
         polls = self.polls.get(fact, {}).get(node, ())
         return polls[-1][1] + LATE * _interval_s(polls) if len(polls) > 1 else inf
 
@@ -92,6 +102,7 @@ class Visibility:
     def interruptions(self, node: str, fact: str) -> list[Span]:
         """Return the times in which a node's fact was unobserved for any reason, merged and in order."""
         merged: list[Span] = []
+        # The interruptions of all nodes, of this whole node, and of this fact at this node.
         keys = ("", ""), (node, ""), (node, fact)
         spans = [span for key in keys for span in self._spans.get(key, ())]
         if (due := self.due(node, fact)) < inf:
@@ -104,15 +115,18 @@ class Visibility:
         return merged
 
     def first_current(self, node: str, fact: str, since: float) -> float:
-        """Return the first time from ``since`` on at which the known value was not left over from earlier."""
+        """Return the first time from ``since`` on at which a node's value of a fact was up to date."""
         polls = self.polls.get(fact, {}).get(node, ())
+        # A poll is (request time, arrival time). If one was requested before ``since``, its value is outdated
+        # until the next poll arrives.
         if index := bisect_left(polls, (since,)):
             return polls[index][1] if index < len(polls) else inf
+        # Otherwise, the value is outdated only until the end of an interruption that covers ``since``.
         return next((end for start, end in self.interruptions(node, fact) if start < since < end), since)
 
 
 def _interval_s(polls: Sequence[Span]) -> float:
-    """Return the upper median of the last five intervals."""
+    """Return the upper median of the last five intervals between the arrivals of these polls."""
     intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])])
     return intervals[len(intervals) // 2]
 

@@ -24,10 +24,15 @@ Selected = tuple[Bound, str]
 def over_selections(
     filtered: Sequence[Targets], view: View, judge: Callable[[View], Finding], *, cumulative: bool
 ) -> Finding:
-    """Call ``judge`` with every possible outcome of the targets' ``where``, and combine the results."""
+    """Call ``judge`` with every set of nodes that the targets' ``where`` filters may select.
+
+    A node is uncertain if it is not known whether it meets a filter. The result stands only if it is the same
+    with every subset of the uncertain nodes added. Otherwise, or if they are too many to try, it is unknown.
+    """
 
     def judge_with(selected: frozenset[Selected]) -> Finding:
         finding = judge(replace(view, selected=selected))
+        # A neutral result that is not merely too early means that there was no node to check.
         is_empty = outcomes and not selected and finding.neutral and not finding.early
         return _empty_selection(filtered[0], view, finding) if is_empty and not cumulative else finding
 
@@ -44,6 +49,8 @@ def over_selections(
     ):
         return finding
     nodes = list(dict.fromkeys(node for _, node in uncertain))
+    # If all uncertain nodes are only awaiting their first poll, it is too early for a result rather than a
+    # gap.
     early = all(outcomes[key] is Observed.PENDING for key in uncertain)
     return Finding(
         Answer.UNKNOWN,
@@ -56,7 +63,11 @@ def over_selections(
 
 
 def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
-    """Return the result of a sample at which nodes are running, but none meets ``where``."""
+    """Return the result of a sample at which nodes are running, but none meets ``where``.
+
+    It is a violation if ``share`` requires at least one node. Otherwise it is the unknown result ``vacuous``,
+    which counts as a coverage gap unless it is ``neutral``.
+    """
     share = vars(targets).get("share")
     reason = f"no node meets 'where: {targets.where}'"
     # ``least(0)`` is positive if the share requires a node even in an empty selection.
@@ -83,6 +94,7 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
         )
         if cumulative:
             outcome = _ever(view, node, where, outcome)
+        # A stopped node whose outcome is uncertain stays a candidate only if it has reported some facts.
         may_be_selected = outcome is not Observed.MISMATCH and bool(view.node(node).facts)
         if running or outcome is Observed.MATCH or may_be_selected or cumulative:
             yield (where, node), outcome
@@ -90,11 +102,13 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
 
 def _ever(view: View, node: str, where: Bound, current: Observed) -> Observed:
     """Return whether a node has met ``where`` at any time in the window, given its current outcome."""
+    # Remember each node's last definite outcome in this window. A match is never overwritten.
     outcomes = view.memory.selections.setdefault((where, view.since), {})
     if current in (Observed.MATCH, Observed.MISMATCH) and outcomes.get(node) is not Observed.MATCH:
         outcomes[node] = current
     outcome = outcomes.get(node, current)
     fact = observations.source_of(view, where.fact)
+    # The node may have matched while it was unobserved.
     if outcome is Observed.MISMATCH and observations.incomplete_history(view, node, fact):
         return Observed.GAP
     return outcome

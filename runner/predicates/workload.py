@@ -64,7 +64,11 @@ class WorkloadPredicate(Predicate):
         ]
 
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Examine one workload, then require its read-back, its requests during faults and its self-tests."""
+        """Examine one workload, and add the coverage requirements that all workload predicates share.
+
+        These are the final read-back if the predicate uses ``find``, requests during every fault, and the
+        self-tests of its ``lookup`` request. ``load.whole`` means that the run has finished.
+        """
         if self.lookup == "find" and load.read_back is None:
             text = "the final read-back did not run" if load.whole else "writes are read back at the end"
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
@@ -171,11 +175,14 @@ class Included(ReadBackPredicate, name="included", short="load"):
         The result is a violation only if too few writes were in time even when all writes with an uncertain
         or unrecorded time count as in time.
         """
+        # Only a 'find' that scans blocks (``walks``) shows when a write was included.
         if not load.walks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
+        # Times are whole seconds since the workload's start (``load.at``).
         now, since = int(view.now.t - load.at), max(0, ceil(view.since - load.at))
         start = since
+        # Outside 'during' and 'always', evaluate only the latest writes.
         if view.phase not in ("during", "always"):
             start = max(since, now - ceil(recent_s(load, len(load.streams))))
         total, in_time, maybe_in_time, unrecorded = included.between(start, now)
@@ -213,6 +220,7 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
 
     def is_clean(self, view: View) -> bool:
         """Return whether no workload has had a stale read yet."""
+        # Stale reads are in order of time. A stored journal also has those of the future.
         return all(
             read.t > view.now.t for load in view.memory.loads.values() for read in load.reads.stale[:1]
         )
@@ -238,7 +246,11 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
 
 
 def recent_s(load: WorkloadHistory, nodes: int) -> float:
-    """Return the length of the shortest interval with enough requests to this many nodes."""
+    """Return how many seconds it takes to send at least ``MIN_REQUESTS`` requests to this many nodes.
+
+    Each node gets one request per ``load.every`` seconds, and one more per node allows for the interval's
+    edges. The result is at least ``RECENT_S``.
+    """
     return max(RECENT_S, (MIN_REQUESTS + nodes) * load.every / max(nodes, 1))
 
 

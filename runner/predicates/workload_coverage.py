@@ -61,9 +61,10 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
         if not load.acknowledged:
             gap = Gap("nothing was acknowledged", CHECK_SEND)
         return Evidence(gaps=(gap,))
-    if not load.audits:
+    if not load.audits:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
-    # Blocks need no negative control: the key itself must appear in the response.
+    # The nodes that must reject a key that was never sent. A 'find' that scans blocks (``walks``) needs no
+    # such test, because the key itself must appear in a block.
     queried_nodes = load.reads.answered if lookup == "read" else () if load.walks else load.read
     gaps = []
     if failed := [node for node in queried_nodes if controls.rejects_unsent.get(node) is False]:
@@ -110,9 +111,11 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
 
 def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span: Span) -> Evidence:
     """Require requests during every fault that overlaps ``span``, and until the last of those faults ends."""
+    # This can only be checked once the run has finished.
     if not load.whole:
         return evidence
     gaps, caveats = [], []
+    # Every stream must last as long as the longest one, and until the end of the last fault (``needed``).
     required_until = min(span[1], max(load.stopped, view.memory.loads.needed))
     for stream in load.streams.values():
         last_sent = stream.due(stream.sent - 1)
@@ -122,6 +125,7 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
         requests = load.during[fault]
         if requests.due == requests.missed:
             gaps.append(Gap(f"no request was sent during {fault}", sending_remedy(load)))
+        # ``overall`` marks a claim about the whole run.
         elif not requests.acknowledged and evidence.overall:
             caveats.append(f"no write was acknowledged during {fault}")
     return extended(evidence, gaps=gaps, caveats=caveats)
@@ -135,7 +139,7 @@ def sending_remedy(load: WorkloadHistory) -> str:
 
 
 def faults_within(view: View, span: Span) -> dict[str, Span]:
-    """Return the part of each fault that lies in ``span``, unless it is shorter than the resolution."""
+    """Return the part of each fault that lies in ``span``, unless it is shorter than ``SHORTEST_FAULT_S``."""
     parts = {
         name: (max(start, span[0]), min(end, span[1]))
         for name, (start, end) in view.memory.loads.faults.items()
@@ -163,7 +167,11 @@ def _outdated_blocks(load: WorkloadHistory, view: View) -> Iterator[str]:
 
 
 def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> bool:
-    """Return whether a wiped node shares a finalized block with an intact node, above all that was read."""
+    """Return whether a node that was wiped at ``t`` has regained the blocks that had been read from it.
+
+    It has if it shares a finalized block with a node that was never wiped, at or above the height that the
+    read-back had reached by ``t``.
+    """
     ledger, reading = view.memory.ledgers.get("finalized"), load.read.get(reader)
     if ledger is None or reading is None or not reading.heights:
         return False

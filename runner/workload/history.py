@@ -198,7 +198,8 @@ class Stream:
         ``ms`` holds the latencies of consecutive requests, beginning with request number ``first``.
         """
         first_slot, slots_per_request = (self.due(first) - since) / SLOT_S, self.every / SLOT_S
-        if slots_per_request <= 1 and max(ms) < 1000 * SLOT_S:  # The slots are contiguous.
+        # Fast path: with a request in every slot and latencies below one slot, mark the whole range.
+        if slots_per_request <= 1 and max(ms) < 1000 * SLOT_S:
             slots: Iterable[int] = range(
                 int(first_slot), int(first_slot + slots_per_request * (len(ms) - 1)) + 1
             )
@@ -207,6 +208,7 @@ class Stream:
                 int(first_slot + n * slots_per_request + latency / 1000 / SLOT_S)
                 for n, latency in enumerate(ms)
             }
+        # Grow the array with zeros up to the last slot.
         self.served.extend(bytes(max(max(slots) + 1 - len(self.served), 0)))
         for slot in slots:
             self.served[slot] = 1
@@ -245,9 +247,10 @@ class NodeReadBack:
             return -inf
         # ``heights[i]`` was reached at ``times[i]``. The height of the final re-read takes precedence.
         top_height = self.heights[-1] if self.audited_height is None else self.audited_height
-        if self.heights[0] - 1 > top_height - more:
+        last_older_height = top_height - more
+        if self.heights[0] - 1 > last_older_height:  # the scan began within the last ``more`` heights
             return -inf
-        return self.times[bisect_right(self.heights, top_height - more)]
+        return self.times[bisect_right(self.heights, last_older_height)]
 
 
 @dataclass
@@ -345,7 +348,10 @@ class WorkloadHistory:
         return sum(pressures) / len(pressures) if pressures else 0.0
 
     def known_until(self, nodes: Iterable[str]) -> float:
-        """Return the time up to which all outcomes are recorded; infinite for a whole journal."""
+        """Return the time up to which all requests to these nodes have a recorded outcome.
+
+        Return inf once the whole journal has been processed (``whole``), because no more outcomes will come.
+        """
         if self.whole:
             return inf
         return min((self.streams[n].settled() for n in nodes), default=-inf)

@@ -86,9 +86,11 @@ def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
             last_held_at[observed] = max(operation.start, last_held_at.get(observed, -inf))
     for operation in (operation for operation in operations if operation.outcome == CONFLICT):
         register_value = operation.key, operation.expected
-        if first_known_at.get(register_value, inf) < operation.start and operation.end < last_held_at.get(
-            register_value, -inf
-        ):
+        held_from, held_until = (
+            first_known_at.get(register_value, inf),
+            last_held_at.get(register_value, -inf),
+        )
+        if held_from < operation.start and operation.end < held_until:
             return operation
     return None
 
@@ -228,7 +230,11 @@ class _Register:
     # -- the operations that show an anomaly
 
     def _anomaly(self, kind: Kind, *operations: Operation | None) -> Anomaly:
-        """Return the operations as an anomaly, with evidence that its indefinite writes took effect."""
+        """Build an anomaly from these operations, ignoring any that is None.
+
+        A write without a definite response may never have taken effect. For each such write, an operation
+        that observed its value is added as proof, unless one is already present.
+        """
         evidence = list(dict.fromkeys(filter(None, operations)))
         observed = {
             operation.value if operation.kind == READ else operation.expected

@@ -64,6 +64,7 @@ def _pending_writes(
     audit_start = load.until - load.within
     # When each write's block was first seen, in ms after the workload's start; 0 if never.
     found_ms = load.came.get(stream.number, ())
+    # So a write is not pending if, by then, another node had it and was above this node's final height.
     for other in load.read.values():
         if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
             found_elsewhere = pending & other.found.get(stream.number, Bitset())

@@ -69,13 +69,15 @@ class RegisterHistory:
             key = self._keys.get(register_index) or self._keys.setdefault(
                 register_index, register_key(self.prefix, register_index)
             )
+            # ``text`` is the value that a read returned, or the value that a compare-and-set expected.
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
             # This is the self-test of compare-and-set. It passes only if every such request is rejected.
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
                 self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
             times = start_us / 1e6, end_us / 1e6
             operations.append(Operation(*times, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node))
-            if kind != READ and outcome != CONFLICT:  # a rejected compare-and-set is neither
+            # Index the end times of served and of failed writes. A rejected compare-and-set is neither.
+            if kind != READ and outcome != CONFLICT:
                 ends = self._write_ends.setdefault((node, outcome == OK), [])
                 insort(ends, times[1] + float(clock["offset_s"]))
         self._batches.append(
@@ -87,6 +89,7 @@ class RegisterHistory:
 
         The time is ``start`` if no write was served.
         """
+        # ``_write_ends`` maps (node, whether the writes succeeded) to their sorted end times.
         served_at = start
         for node in nodes:
             ends = self._write_ends.get((node, True), [])
@@ -101,7 +104,10 @@ class RegisterHistory:
 
     @cached_property
     def clock_error_s(self) -> float:
-        """The most by which an operation's interval was widened at each end; 0 on a single host."""
+        """The largest error of a host's clock offset, or 0 if one host recorded all operations.
+
+        Each operation's interval is widened by at most this much at each end.
+        """
         is_one_clock = len({batch.host for batch in self._batches}) < 2
         return 0.0 if is_one_clock else max(batch.error_s for batch in self._batches)
 
