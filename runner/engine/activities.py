@@ -179,7 +179,7 @@ class Activities:
         self._process.handle_event(event)
 
     def on_change(self, change: PlannedChange) -> None:
-        """Start the Chaos Toolkit activities that are scheduled for this point of the timeline."""
+        """Start the Chaos Toolkit activities and admin requests of the steps that begin at this change."""
         for occurrence in self._live.scheduler.plan.occurrences:
             is_starting = occurrence.name in change.starts and occurrence.name not in self._started_at
             if is_starting and (activity := occurrence.fault.toolkit_activity()):
@@ -219,7 +219,10 @@ class Activities:
         self._process.ask("run", callback, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
     def _on_probe_result(self, probe: _Probe, reply: Reply) -> None:
-        """Mark the probe as idle, and journal its result unless the run has ended."""
+        """Mark the probe as idle, and journal its result unless the run has ended.
+
+        ``probe.asked`` is the send time of the request in flight, and None while the probe is idle.
+        """
         requested_at, probe.asked = probe.asked, None
         if not self._ended:
             fields = self._result_fields(reply, requested_at)
@@ -254,7 +257,11 @@ class Activities:
         live.after_sample()
 
     def _result_fields(self, reply: Reply, requested_at: float | None) -> Result:
-        """Return the journal fields that activities and probes share."""
+        """Return the journal fields that activities and probes share.
+
+        ``from`` and ``t`` are the start and end on the run clock. If the reply lacks them, they default to
+        the time of the request and to now. ``why`` is the reason for a failure.
+        """
         clock = self._live.clock
         times = {key: clock.from_monotonic(reply[key]) for key in ("from", "to") if key in reply}
         fields: Result = {
@@ -273,6 +280,7 @@ class Activities:
         """Cancel running activities, run the rollbacks in order, and return their failure messages."""
         self._ended = True
         failures = self._undo_requests()
+        # Rollbacks run only if the activities passed validation before the run.
         if self._checked:
             if self._process.busy:
                 self._process.cancel_all()

@@ -119,7 +119,10 @@ class ActivityProcess:
     def _send(
         self, action: str, callback: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
-        """Register a request with its deadline and send it; it fails at once if the worker is unavailable."""
+        """Register a request with its deadline and send it; it fails at once if the worker is unavailable.
+
+        ``beside`` events carry the worker's replies, so the failure reaches the callback as a reply would.
+        """
         self._last_request_id += 1
         self._pending[self._last_request_id] = _PendingRequest(
             callback, self._clock.now() + limit_s + GRACE_S
@@ -141,7 +144,10 @@ class ActivityProcess:
         self._requests.put(b'{"do": "end", "id": 0}\n')
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Process a queued event: either a reply, or the worker's exit, which fails all pending requests."""
+        """Process a queued event: either a reply, or the worker's exit, which fails all pending requests.
+
+        The exit of a worker that has already been closed or replaced is ignored.
+        """
         if "answer" in event:
             request = self._pending.pop(event["answer"]["id"], None)
             if request is not None:
@@ -168,11 +174,13 @@ class ActivityProcess:
         self._reply_to_all({"status": "unfinished", "why": "the run ended"})
 
     def _reply_to_all(self, reply: Reply) -> None:
+        """Complete every pending request by passing ``reply`` to its callback."""
         pending, self._pending = self._pending, {}
         for request in pending.values():
             request.then(reply)
 
     def _failure(self, reason: str) -> dict[str, Any]:
+        """Build the reply for a request that the worker cannot answer."""
         return {"status": "failed", "why": reason, "problem": reason}
 
     def _read(self, process: subprocess.Popen[bytes]) -> None:

@@ -55,7 +55,11 @@ class AdminRequests:
         self._closed.set()
 
     def _result(self, request: Request, nodes: Sequence[str]) -> Reply:
-        """Send a request. Repeat a maintenance operation, because a fault may keep its target down."""
+        """Send a request to the nodes, wait for their responses, and return the combined result.
+
+        A maintenance operation is retried at the nodes where it failed, until the request's timeout, because
+        a fault may keep its target down.
+        """
         deadline = time.monotonic() + request.timeout_s
         try:
             responses = self._fetch(request, nodes, request.timeout_s)
@@ -100,7 +104,11 @@ class AdminRequests:
 
 
 def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> Reply:
-    """Combine each node's ``fetch`` response into the step's result."""
+    """Combine each node's ``fetch`` response into the step's result.
+
+    ``output`` has a redacted excerpt of each response, and ``why`` those of up to three failed nodes. With
+    ``may_fail``, ``unanswered`` lists the nodes that did not respond at all.
+    """
     output, failed = {}, []
     for node, response in responses.items():
         error = _error(request, response)
@@ -118,6 +126,7 @@ def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> R
 
 def _has_failed(request: Request, response: Mapping[str, Any]) -> bool:
     """Return whether the response is a failure; with ``may_fail``, only a missing response is."""
+    # The node responded if there is an HTTP status, or a command's exit code.
     responded = response.get("status") or response.get("code", 0) > 0
     return bool(_error(request, response)) and not (request.may_fail and responded)
 
@@ -127,6 +136,7 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
     status = response.get("status", 0)
     if not 200 <= status < 300:
         return str(response.get("why") or (f"status {status}" if status else "no response"))
+    # A command that exited successfully has no response format to check.
     if request.command is not None:
         return ""
     body = response.get("body", "")
@@ -146,6 +156,7 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
     # A result of false is a refusal, unless the call switches something off and returns the new state.
     if result is False:
         return "" if _switches_off(request) else "the request was declined"
+    # An error may be reported at the top level of the body, or inside its result.
     if _is_error(body, rpc=request.rpc is not None) or _is_error(json.dumps(result)) or _is_rejected(result):
         return "error in the response"
     return ""

@@ -102,7 +102,10 @@ class AgentEvents:
         }
 
     def restart_delay_s(self, now: float) -> float:
-        """Return the longest supervisor restart delay so far, by which later windows are shifted."""
+        """Return the longest supervisor restart delay so far, by which later windows are shifted.
+
+        A restart that is still pending counts with its delay so far, up to ``LONGEST_WAIT_S``.
+        """
         pending_delays = [min(now - due_at, LONGEST_WAIT_S) for due_at in self._restart_due_since.values()]
         return max([self._longest_restart_delay_s, *pending_delays])
 
@@ -123,9 +126,11 @@ class AgentEvents:
         self._journal(event)
 
     def _on_agent_lost(self, event: Mapping[str, Any]) -> None:
+        """Record in ``gone`` why an agent is permanently lost."""
         self.gone = str(event.get("why") or UNEXPECTED)
 
     def _on_host_abandoned(self, event: Mapping[str, Any]) -> None:
+        """Stop waiting for an unreachable host to reconnect, and report why."""
         self.lost.discard(event["host"])
         emit(self._live.write, ProgressEvent, text=str(event["why"]))
 
@@ -150,6 +155,8 @@ class AgentEvents:
 
     def _journal_move(self, event: Mapping[str, Any], applied_at: float) -> None:
         """Journal that active faults now apply to a moved node, and for how long it escaped them."""
+        # ``since`` is when the node's first process started on the new host, and ``at`` when that was
+        # reported.
         moved_at = self._run_time(event["at"] if event["since"] is None else event["since"])
         leaked_s = max(0.0, applied_at - moved_at) if self._live.scheduler.affects(event["node"]) else 0.0
         fields = {key: event[key] for key in ("node", "host", "addresses", "pids", "netns")}
@@ -185,6 +192,7 @@ class AgentEvents:
             self._on_restart_pending(event)
         elif name == "wiped":
             self._live.readiness.wiped(event["node"])
+        # Unless the node was only just discovered, its log may now be at another path.
         if name == "place" and event["why"] != "found":
             self._live.if_reachable(self._live.logs.follow)
         self._journal(self._live.logs.with_crash_line(event))
@@ -192,7 +200,10 @@ class AgentEvents:
             self._live.lease_ended()
 
     def _set_alive(self, event: Mapping[str, Any], alive: bool) -> None:
-        """Record whether a node's process is alive; a new process starts as not ready."""
+        """Record whether a node's process is alive; a new process starts as not ready.
+
+        ``runs`` maps each node to whether it is alive, and ``logged`` is the size of the node's log in bytes.
+        """
         node = event["node"]
         if event["event"] == "started" or (alive and not self.runs.get(node)):
             self._live.readiness.started(node, event["at"], event.get("logged"))
@@ -210,7 +221,11 @@ class AgentEvents:
         relay(self._live.write, event["event"], t=fields.pop("at", None), **fields)
 
     def _on_link_changed(self, event: Mapping[str, Any]) -> None:
-        """Handle the loss or recovery of the connection to a host's agent."""
+        """Handle the loss or recovery of the connection to a host's agent.
+
+        ``lost`` holds the unreachable hosts. A reconnection also restarts the timeout for missing samples,
+        which counts from ``seen``.
+        """
         live = self._live
         # ``back`` is the time of the reconnection; it is None while the host is unreachable.
         if event["back"] is None:
@@ -224,8 +239,13 @@ class AgentEvents:
         self._journal({key: value for key, value in event.items() if key != "generation"})
 
     def _on_sample(self, event: Mapping[str, Any]) -> None:
-        """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers."""
+        """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers.
+
+        ``seen`` records when the sample arrived, and ``sampled`` when it was taken.
+        """
         live, reachability = self._live, self._live.reachability
+        # A run that is being abandoned does not work off a backlog. Samples are deltas, so once one is
+        # dropped, all later ones are dropped too.
         self.drops_samples |= (
             live.is_abandoned and live.clock.now() - self._run_time(event["at"]) > MAX_BACKLOG_S
         )

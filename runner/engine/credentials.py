@@ -43,10 +43,10 @@ def missing_variables(asks: Iterable[Observe], what: str = "observe") -> list[st
 
 
 def preload(scenario: Scenario) -> list[str]:
-    """Register the credentials that exist before the nodes start, and return a problem for each unusable one.
+    """Read the credentials that exist before the nodes start, and return a problem for each unusable one.
 
-    A node can log a credential long before the first request. A missing file is no problem: set-up or the
-    node may write it.
+    Reading a credential registers it for redaction, and a node can log one long before the first request. A
+    missing file is no problem: set-up or the node may write it.
     """
     queries = [query for group in scenario.network.groups for query in queries_of(scenario.network, group)]
     queries += [request.ask for workload in scenario.workload for request in workload.requests]
@@ -57,6 +57,7 @@ def preload(scenario: Scenario) -> list[str]:
     for tls in dict.fromkeys([*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]):
         try:
             if tls is not None:
+                # No node variables exist yet, so ``str`` serves as a substitution that changes nothing.
                 resolve_tls(tls, Path(scenario.folder), str)
         except TlsUnavailable as error:
             problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]

@@ -39,9 +39,10 @@ class EarlyEnd:
         self._every_s = EVERY_S
 
     def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
-        """Return the reason to end the run now, or "" to continue.
+        """Return ``violated`` or ``decided`` if the run can end now for that reason, or "" to continue.
 
-        ``now`` is on the run clock and ``at`` on the timeline; ``events`` is the journal so far.
+        The live statuses serve as a cheap filter, and the full judge then confirms the result. ``now`` is on
+        the run clock and ``at`` on the timeline; ``events`` is the journal so far.
         """
         if not self._early or now < self._next:
             return ""
@@ -53,6 +54,7 @@ class EarlyEnd:
             for status in pending
             if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
         ]
+        # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         closes_s = closes_at(plan, ())
         recovery_windows = [status for status in pending if status.phase == "after"]
         unopened_windows = {
@@ -69,6 +71,7 @@ class EarlyEnd:
         verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if violated else 0.0, stages=False)
         if any(expectation.verdict == "violated" for expectation in verdict.expectations):
             return "violated"
+        # The judge has not confirmed this live violation of an ``always`` expectation, but it still may.
         may_fail = any(status.phase == "always" for status in violated)
         if (
             are_windows_finished
@@ -82,13 +85,11 @@ class EarlyEnd:
 
 
 def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:
-    """Return whether waiting cannot change the verdict, ``quiet_s`` after the last fault has ended.
-
-    A missed deadline that an unverified fault made unknown is as final as a recovery.
-    """
+    """Return whether waiting cannot change the verdict, ``quiet_s`` after the last fault has ended."""
     recovery_expectations = (
         expectation for expectation in verdict.expectations if expectation.phase == "after"
     )
+    # Each recovery must have held. One that is unknown only because a fault is unverified is just as final.
     if not all(
         expectation.verdict == "held" or expectation.remedy == UNVERIFIED
         for expectation in recovery_expectations
@@ -96,10 +97,13 @@ def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:
         return False
     unverified = [fault for fault in verdict.faults if not is_proved(fault)]
     no_effect = [fault for fault in unverified if not fault.effective]
+    # A heal that is not complete, or the effect of a recent fault, may still be observed.
     if any(fault.healed is False for fault in verdict.faults) or not all(
         _is_past(fault, timeline_s) for fault in no_effect
     ):
         return False
+    # A fault without a proved effect settles the verdict. If only the evidence of heals is missing, wait
+    # ``HEAL_EVIDENCE_S`` for it.
     return not unverified or bool(no_effect) or quiet_s > HEAL_EVIDENCE_S
 
 

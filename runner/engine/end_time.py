@@ -54,9 +54,11 @@ def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[
         return all_close_s if has_endless_fault else closes_at(plan, ())
     for expectation in selected:
         windows = occurrence_windows(plan, expectation)
+        # Its windows are not scheduled, so wait for the end of the run.
         if not windows and expectation.phase != "before":
             return all_close_s
         for window in windows:
+            # A window without an end closes with the run. An empty window may close before it opens.
             closes_s = (
                 all_close_s
                 if window.closes_s is None

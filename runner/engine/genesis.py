@@ -34,6 +34,8 @@ class Genesis:
         if self._at is None and (
             times := [timestamp for timestamp in map(unix_time, self._values(self._source)) if timestamp]
         ):
+            # The nodes may disagree, so take the median. Subtracting the Unix time of the run's start
+            # converts it to the run clock.
             self._at = median_low(times) - datetime.fromisoformat(self._clock.wall(0.0)).timestamp()
         return self._at
 

@@ -43,6 +43,7 @@ def heal(live: HealContext) -> list[str]:
                 return unhealed
         except LinkError as error:
             live.process_events()  # if the agent has exited, an event gives the reason
+            # ``away`` is a disconnect that may be temporary. Any other error ends the attempt.
             if error.kind != "away":
                 return [] if live.agent_events.gone else [str(error)]
         _await_hosts(live, link.awaited)
@@ -50,11 +51,13 @@ def heal(live: HealContext) -> list[str]:
 
 
 def _can_continue(live: HealContext) -> bool:
+    """Return whether healing can go on: no agent is permanently lost, and no stop is urgent."""
     return not live.agent_events.gone and not live.stop.urgent
 
 
 def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
     """Wait until one of the hosts reconnects, or heals itself because its lease expired."""
+    # ``awaited`` has the unreachable hosts that may still reconnect; a host leaves it in either case.
     while live.driver.link.awaited >= hosts and hosts and _can_continue(live):
         live.process_events()
         live.if_reachable(live.lease.renew_if_due)
@@ -83,7 +86,11 @@ def _heal_and_watch(live: HealContext) -> list[str]:
 
 
 def _keep_observing(live: HealContext, since_s: float) -> bool:
-    """Return whether to keep observing, ``since_s`` seconds after the heal."""
+    """Return whether to keep observing, ``since_s`` seconds after the heal.
+
+    Observation lasts at least ``MIN_OBSERVATION_S``. It continues, up to ``MEASURED_WITHIN_S``, while a
+    measurement is unfinished or no sample shows a node that has just started.
+    """
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
     # ``sampled`` is the time of the last sample, and ``risen`` that of the last node start or resume.

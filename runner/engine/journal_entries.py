@@ -20,7 +20,10 @@ from runner.records.migration.journals import REVISION
 
 
 def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
-    """Return the fields of ``run``, the first event; ``run`` is the run directory's name."""
+    """Return the fields of ``run``, the first event; ``run`` is the run directory's name.
+
+    ``audits`` and ``records_effects`` mark features of this journal, and ``undisturbed`` a control trial.
+    """
     scenario = plan.scenario
     graces = startup_graces(scenario.network)
     waiting = waiting_nodes(scenario)
@@ -83,7 +86,10 @@ def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
 
 
 def fault_started_reply(occurrence: Hit, change: AppliedState, clock: RunClock) -> dict[str, Any]:
-    """Describe a fault's targets and times: ``*_s`` in timeline seconds, ``began`` in wall time."""
+    """Describe a fault's targets and times: ``*_s`` in timeline seconds, ``began`` in wall time.
+
+    ``in_force_s`` and ``began`` both give the time at which the agents finished applying the change.
+    """
     times = {"starts_s": occurrence.start, "in_force_s": change.done, "ends_s": occurrence.end}
     return {
         "trial": occurrence.name,

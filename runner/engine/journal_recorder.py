@@ -27,7 +27,10 @@ class JournalRecorder:
         """Why the journal can no longer be written."""
 
     def write(self, event: Mapping[str, Any]) -> None:
-        """Append an event. Never raises on a disk error."""
+        """Append an event, or keep it in memory after a disk error, which is recorded in ``lost``.
+
+        Once one event is in memory, all later ones are too, so that their order is preserved.
+        """
         if not self._unwritten:
             try:
                 self._journal.write(event)

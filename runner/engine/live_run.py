@@ -194,7 +194,11 @@ class LiveRun:
     # -- up to the steady state
 
     def bring_up(self) -> None:
-        """Start the network and the observation. Raises NetworkError, LinkError, PreflightError."""
+        """Start the network and the observation. Raises NetworkError, LinkError, PreflightError.
+
+        Everything that can be validated without the network is checked first. If a stop is requested
+        meanwhile, the run is marked as interrupted and the start is cut short.
+        """
         credential_problems = credentials.preload(self._scenario)
         if problems := [
             *credential_problems,
@@ -270,7 +274,7 @@ class LiveRun:
         return bool(events)
 
     def _poll_during_sync(self) -> bool:
-        """Keep the lease while a back end waits for its containers; return whether it should give up."""
+        """Renew the lease while a deployment's container events are read; return whether to stop waiting."""
         if self.lease.is_active and not self.agent_lost and not self.is_down:
             with suppress(LinkError):
                 self.if_reachable(self.lease.renew_if_due)
@@ -293,6 +297,7 @@ class LiveRun:
         self.if_reachable(self.lease.renew_if_due)
 
     def _start_observing(self) -> None:
+        """Make the agents poll the nodes and follow their logs."""
         self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)
         self.logs.follow(restart=True)
 
@@ -350,6 +355,7 @@ class LiveRun:
         A reconnected host's events must be processed first, because its lease may have expired.
         """
         link = self.driver.link
+        # The difference is the hosts that are no longer awaited, but whose return has not been processed yet.
         if not link.reachable or self.agent_events.lost - link.awaited:
             return
         try:
@@ -359,12 +365,18 @@ class LiveRun:
                 raise
 
     def _limit(self, name: Literal["time", "blind"]) -> float | None:
-        """Return one of the scenario's limits in seconds."""
+        """Return the scenario's limit on the run time (``time``) or on a gap in the samples (``blind``).
+
+        The result is in seconds, or None if the scenario sets no such limit.
+        """
         limit: Duration | None = getattr(self._scenario.limits, name)
         return None if limit is None else limit.seconds(self._scenario.network.units)
 
     def begin_timeline(self, now: float, learnt: Any) -> None:
-        """Record the steady state as the timeline's origin, and journal the planned steps."""
+        """Record the steady state as the timeline's origin, and journal the planned steps.
+
+        ``learnt`` holds the values that were measured in the steady state.
+        """
         self.clock.zero = now
         emit(self.write, SteadyEvent, t=now, zero=now, learnt=learnt)
         for occurrence in self._plan.occurrences:
@@ -377,15 +389,18 @@ class LiveRun:
         if self._closes_cache[0] is not self.scheduler.plan:
             self._closes_cache = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
         closes_s, restart_delay_s = self._closes_cache[1], self.agent_events.restart_delay_s(self.clock.now())
+        # Slow down far from any fault, unless measurements, readiness checks or probes need exact timers.
         is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
         self._set_quiet(is_quiet and not is_waiting)
-        # Negative while the last window is still open, or its end is unknown.
+        # The time since the last window closed, which late restarts postpone. It is negative while that
+        # window is still open, or its end is unknown.
         overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
         if overdue_s >= 0:
             self.process_events(0)  # whether the run must continue depends on the backlog
             if self.is_abandoned:
                 return
+            # After host stalls, a failing run is observed for longer.
             overdue_s -= self._extension.seconds(self.clock.now())
         # Nodes that are still starting extend the run, by at most ``_start_wait_s``.
         is_over = overdue_s >= 0 and not (overdue_s < self._start_wait_s and self.watch.awaits_start)
@@ -405,7 +420,11 @@ class LiveRun:
             self.if_reachable(lambda: self.reachability.set_quiet(quiet))
 
     def after_sample(self) -> None:
-        """Evaluate triggers and abort conditions against the latest observations."""
+        """Evaluate triggers and abort conditions against the latest observations, and act on the result.
+
+        ``result.step`` names a step that could not start or complete, and ``result.unmet`` gives the reason.
+        That aborts the run; on a network that was kept after its run, it only cancels the step.
+        """
         if self.clock.zero is None:
             return
         result = self.triggers.evaluate(self.scheduler.plan)
@@ -462,7 +481,11 @@ class LiveRun:
     # -- the end
 
     def end(self, why: str, detail: str, cause: EndCause = "") -> None:
-        """Mark the run as ended; the first reason wins."""
+        """Mark the run as ended; the first reason wins.
+
+        ``why`` is the kind of end, such as ``plan`` or ``abort``, and ``detail`` its explanation for the
+        user.
+        """
         if not self._ended:
             self._ended = True
             self._end_reason, self._cause = (why, detail), cause
@@ -574,6 +597,7 @@ class LiveRun:
 
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
+        # Setting ``followed``, the plan as it was executed, marks the run as finished.
         self.followed = self.scheduler.plan
         if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
             self.agent_events.drops_samples = False

@@ -39,10 +39,12 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     if missing := missing or shaping_mismatch(required, hosts_by_label):
         raise PreflightError(
             [str(problem) for problem in missing],
+            # Reversed, so that each step keeps its first problem.
             {problem.step: problem.text for problem in reversed(missing)},
         )
     refusal = scheduler.dry_run()
     problems = [refusal] if refusal else []
+    # With several hosts, also refuse faults that could be verified only after opening a firewall port.
     if not problems and fleet.several:
         reasons = (
             unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of)

@@ -25,10 +25,12 @@ class QuietPeriods:
 
     def includes(self, plan: Plan, at_s: float, closes_s: float | None) -> bool:
         """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease."""
+        # The result is cached until the plan changes, or until the next busy period starts or ends.
         if plan is not self._plan or at_s >= self._valid_until_s:
             self._plan = plan
             busy_periods = [(0.0, AFTER_S)]
             for occurrence in plan.occurrences:
+                # ``awaited`` marks an activity whose end is not known yet.
                 ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
                 busy_periods.append((occurrence.start_s - BEFORE_S, ends_s))
             self._cached_result = not any(start <= at_s < end for start, end in busy_periods)

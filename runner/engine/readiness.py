@@ -98,7 +98,11 @@ class Readiness:
         )
 
     def poll(self) -> None:
-        """Collect finished checks, and poll the nodes that are not ready yet."""
+        """Collect finished checks, and poll the nodes that are not ready yet.
+
+        An incarnation is one process of a node. It has ``passed`` once its check succeeds, and is ``done``
+        once it has been reported or its set-up has begun. Nodes with the same check are polled together.
+        """
         for ready, (future, checked) in list(self._pending_checks.items()):
             if future.done():
                 del self._pending_checks[ready]
@@ -130,7 +134,10 @@ class Readiness:
         return self._pool.submit(work)
 
     def _run_check(self, ready: Ready, incarnations: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
-        """Run a check in a worker thread; return its completion time and the unready nodes."""
+        """Run a check in a worker thread; return its completion time and the unready nodes.
+
+        ``logged`` is the log offset from which a node's search continues; the check advances it.
+        """
         logged = {node: incarnation.logged for node, incarnation in incarnations.items()}
         not_ready = unready(self._driver, ready, list(incarnations), logged, self._folder)
         for node, incarnation in incarnations.items():

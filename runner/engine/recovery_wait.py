@@ -12,7 +12,10 @@ LATE_WINDOW_S = 5.0
 
 
 def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
-    """Return the first start and last end of the steps listed before ``step``; None if not all known."""
+    """Return the first start and last end of the steps listed before ``step``; None if not all known.
+
+    A fault without an end counts with its start. Without such steps, both times are 0.
+    """
     earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
     if earlier_steps.intersection(plan.open_steps) or any(
@@ -41,8 +44,11 @@ class RecoveryWait:
     def check(self, now: float) -> tuple[bool, str]:
         """Return whether the network has recovered and, if a recovery deadline was missed, the reason."""
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
+        # ``unmet`` explains the first condition that has not begun to hold.
         self.unmet = next((recovery.last.reason for recovery in waiting if recovery.hold.start is None), "")
         for recovery in waiting:
+            # Give up only ``LATE_WINDOW_S`` after the deadline, because slow restarts may postpone the
+            # window.
             if recovery.is_closed(self._zero + now - LATE_WINDOW_S):
                 if recovery.hold.complete:
                     self._recoveries.remove(recovery)  # A brief failure ended the window, but was no relapse.

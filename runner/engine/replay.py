@@ -22,7 +22,10 @@ def recorded_discovery(stored: Scenario) -> Discovery:
 
 
 def recorded_choices(events: list[dict[str, Any]]) -> dict[str, Any]:
-    """Read each fault's targets from the journal: occurrence name → ``faults.fault.Chosen``."""
+    """Read each fault's targets from the journal: occurrence name → ``faults.fault.Chosen``.
+
+    The journal's key ``trial`` is the occurrence name, and ``draws`` has the random values per node.
+    """
     return {
         str(event["trial"]): Chosen(
             tuple(event["targets"]),

@@ -167,9 +167,8 @@ def run_scenario(
             leftovers += live.deployment.remove()  # its teardown can still fail
             if live.journal_containers():
                 verdict = judge(live.judged, live.record)
-        _write_results(
-            live, scenario, directory, verdict
-        )  # Being killed during the analysis must not lose it.
+        # Write the verdict now, so that it survives a kill during the blind-spot analysis.
+        _write_results(live, scenario, directory, verdict)
         if verdict.verdict == "held" and not options.skip_blind_spots:
             verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
             _write_results(live, live.judged, directory, verdict)
@@ -206,6 +205,7 @@ def _refused(error: PreflightError | Missing, leftovers: list[str], directory: R
 def _write_results(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:
     """Write the verdict and the judged scenario, unless the run directory has become unusable."""
     try:
+        # An external controller has changed the scenario, so store the version that was judged.
         if live.judged is not scenario:
             directory.write_scenario(replace(live.judged, resolved=without_secrets(live.judged.resolved)))
             directory.write_plan(as_json(live.scheduler.plan))

@@ -98,7 +98,10 @@ class Scheduler:
             self._send([PlannedChange(float("-inf"), BASELINE_KEY, baseline)])
 
     def send_ahead(self) -> None:
-        """Send the changes due within half a lease, unless already sent or a change is imminent."""
+        """Send the changes due within half a lease, unless already sent or a change is imminent.
+
+        If ``resend_state`` was called, the current state is sent along with them.
+        """
         now = self._clock.timeline()
         resends: list[PlannedChange] = []
         prepared = self._upcoming(now + self._lease_s / 2)
@@ -118,7 +121,11 @@ class Scheduler:
             self._resend_callbacks[resends[0].key], self._pending_callbacks = self._pending_callbacks, []
 
     def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
-        """Return the pending changes that start by ``until_s``, each with its (key, time, state, events)."""
+        """Return the pending changes that start by ``until_s``, each with its (key, time, state, events).
+
+        These are the plan's changes after the last applied one, and any corrections for a cancelled change
+        that was applied anyway.
+        """
         first, last = (bisect_right(self._change_times, time_s) for time_s in (self._started_until, until_s))
         corrections = (time_s for time_s in self._correction_times if self._started_until < time_s <= until_s)
         times = sorted({*self._change_times[first:last], *corrections})
@@ -200,10 +207,15 @@ class Scheduler:
         # A change from a superseded plan was applied anyway: schedule a correction.
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._correction_times = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
+        # The times at which the change was due, at which it began to be applied, and at which it was
+        # complete.
         due, at, done = (self._clock.from_monotonic(event[key]) for key in ("asked", "at", "done"))
+        # ``_latest`` is (change, start) of the change that started last. A slower, earlier one may be
+        # reported after it.
         if self._latest is None or at >= self._latest[1]:
             self._latest, self.model = (change, at), change.model
         zero = self._clock.zero or 0.0
+        # A time of -inf marks a change that is applied on arrival, and has no planned time.
         if change.at_s > float("-inf"):
             # Use the planned time: the estimate of the host's clock offset may have changed since sending.
             due = round(zero + change.at_s, 6)
@@ -240,7 +252,10 @@ class Scheduler:
         self._received_keys = self._latest_keys
 
     def _message(self, change: PlannedChange, zero: float) -> dict[str, Any]:
-        """Serialize a change for the agents, with times on the runner's monotonic clock."""
+        """Serialize a change for the agents, with times on the runner's monotonic clock.
+
+        ``zero`` is the timeline's origin on the run clock. A change at -inf is due immediately.
+        """
         at = zero + change.at_s if change.at_s > float("-inf") else self._clock.now()
         return {
             "at": self._clock.to_monotonic(at),
@@ -251,6 +266,7 @@ class Scheduler:
 
     def _desired_state(self, change: PlannedChange) -> dict[str, Any]:
         """Return a change's desired state, from the cache if possible: every generation resends it."""
+        # ``entry`` is (key, time, state, events).
         cached, entry = self._change_cache.get(change.at_s, (None, ()))
         state: dict[str, Any] = entry[2] if cached is change else change.model.describe()
         return state

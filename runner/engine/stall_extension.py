@@ -27,13 +27,18 @@ class StallExtension:
             self._lost_s += event["lost_s"]
 
     def seconds(self, now: float) -> float:
-        """Return how long to continue beyond the planned end: 0 unless an expectation is failing by then."""
+        """Return how long to continue beyond the planned end because of host stalls.
+
+        The result is 0 unless nodes lost time and an expectation is failing. It is decided once, at the first
+        call after a stall.
+        """
         if self._seconds is None and self._lost_s:
             is_failing = any(
                 status.state != "held" if status.phase == "after" else status.answer is Answer.VIOLATED
                 for status in self._watch.pending(now)
                 if status.phase in ("after", "always")
             )
+            # Allow for the lost time, the recovery from the stall, and the time that a check needs to see it.
             needed_s = self._lost_s + aftermath_s(self._lost_s) + RESOLUTION_S
             self._seconds = min(MAX_EXTENSION_S, needed_s) if is_failing else 0.0
         return self._seconds or 0.0

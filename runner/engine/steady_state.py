@@ -64,6 +64,7 @@ class SteadyStateWait:
         state = live.watch.steady(now - self._warm_up_s)
         if live.over:
             return
+        # Workloads start as soon as all nodes respond, since the steady state is measured under load.
         if live.loads.unstarted and (state.reached or live.watch.all_respond):
             live.loads.begin(now)
         workload_reason = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
@@ -110,8 +111,10 @@ def _describe_condition(expression: That) -> str:
 def fail_on_exited_nodes(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
     exited = [name for name, is_alive in live.agent_events.runs.items() if not is_alive]
+    # Ignore nodes that are restarted automatically.
     exited = [name for name in exited if group_of(live.driver.network, name).restarts != "always"]
     if exited:
+        # Confirm with the agent that the node has no process left.
         members = live.driver.link.request("members", nodes=exited)
         for node in (name for name in exited if not members.get(name, True)):
             log = live.driver.log_of(node)

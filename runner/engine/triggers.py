@@ -154,7 +154,11 @@ class Triggers:
         return plan, ""
 
     def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
-        """Journal that a step starts later than it was due. The judge decides whether that is too late."""
+        """Journal that a step with a fixed time starts more than ``REDRAW_S`` after it was due.
+
+        The judge decides whether that is too late. ``due_s`` and ``start_s`` are timeline seconds; the event
+        gives them on the run clock.
+        """
         if step.at is not None and start_s > due_s + REDRAW_S:
             zero, is_protocol = self._clock.zero or 0.0, step.at.anchor in ("next", "nth")
             due, start = zero + due_s, zero + start_s
@@ -175,14 +179,21 @@ class Triggers:
         return f"'{step}' was never started: {reason}"
 
     def _follow_recovery(self, plan: Plan, step: str, now: float) -> None:
-        """Watch the recovery from the end of the steps above, however much later the step is due."""
+        """Start watching the network's recovery once all steps listed before ``step`` have ended.
+
+        Watching starts then even if ``step``, which waits for that recovery, is due much later.
+        """
         fault_period = None if step in self._recoveries else earlier_faults(plan, step)
         # ``fault_period`` is (first start, last end).
         if fault_period is not None and now >= fault_period[1]:
             self._recoveries[step] = RecoveryWait(plan, self._watch, *fault_period)
 
     def _await_recovery(self, step: str, now: float) -> str:
-        """Record when the network has recovered from the steps above; return why it no longer can, or ""."""
+        """Check whether the network has recovered from the steps listed before ``step``, and journal that.
+
+        The time of recovery goes into ``_recovered_at``. Return why the step can never start if a recovery
+        deadline was missed, and otherwise an empty string.
+        """
         if step in self._recovered_at or step not in self._recoveries:
             return ""
         recovered, missed = self._recoveries[step].check(now)
@@ -201,7 +212,10 @@ class Triggers:
         return missed and f"'{step}' was never started: {missed}"
 
     def _awaits_graph(self, step: Step, now: float) -> bool:
-        """Return whether a due step should wait, because a graph that selects its targets is unknown."""
+        """Return whether a due step should wait, because a graph that selects its targets is unknown.
+
+        The step waits for at most ``GRAPH_WAIT_S``. Reading an unknown graph raises ChoiceError.
+        """
         try:
             for name in step.fault.graphs_needed():
                 self._watch.graph(name)
@@ -233,6 +247,8 @@ class Triggers:
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
+            # Skip occurrences of other steps, and those that have not started or are about to end anyway.
+            # ``now + 1`` stands for "later" if an occurrence has no end.
             if (
                 occurrence.step != step.name
                 or not occurrence.start_s <= now
@@ -299,6 +315,7 @@ def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
     """
     last_span = max(occurrence.spans, key=lambda span: span.start_s)
     done_s = last_span.start_s if last_span.end_s is None or occurrence.fault.stays else last_span.end_s
+    # A unit is a node name, or a link given as a pair of names.
     units = last_span.units if last_span.units is not None else frozenset(occurrence.chosen.targets)
     return done_s, tuple(
         sorted({node for unit in units for node in ((unit,) if isinstance(unit, str) else unit)})

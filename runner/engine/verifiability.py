@@ -40,11 +40,13 @@ def unverifiable(
     nodes = [node.name for node in plan.nodes]
     prefix = f"step '{occurrence.step}' cannot be verified"
     effects = (own_effect(occurrence, nodes, span.start_s) for span in occurrence.spans)
+    # Traffic shaping can be measured only if it affects a link between two nodes on the same host.
     if "shaped" in occurrence.fault.claims():
         same_host_pairs = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
         if not any(effect.link(*pair) for effect in effects for pair in same_host_pairs):
             return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)
     elif routes.routed or routes.unreachable:
+        # Some UDP probes are blocked even without a fault, so a partition may be invisible.
         for effect in effects:
             for problem in _partition_problems(plan, effect, routes):
                 return Unverifiable(f"{prefix}: {problem}", fixable=True)
@@ -52,13 +54,18 @@ def unverifiable(
 
 
 def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -> Iterator[str]:
-    """Yield a reason for each link between node groups on which no pair can show the partition."""
+    """Yield a reason for each cut between two node groups that no probe can verify.
+
+    ``effect`` is the network model with only this fault applied. ``routes`` has the node pairs that no probe
+    reaches (``unreachable``), and those that are probed only through the nodes' own ports (``routed``).
+    """
     blocks = effect.blocks()
     for pairs in (
         [(a, target) for a in sources for target in targets if a != target]
         for sources in blocks
         for targets in blocks
     ):
+        # All pairs between two groups have the same conditions, so the first stands for them all.
         port_cut = effect.on_link(*pairs[0], PortCut) if pairs else None
         if not pairs or not (port_cut or effect.is_cut(*pairs[0])):
             continue

@@ -24,6 +24,7 @@ class WaitNotices:
 
     def is_due(self, wait: str, reason: str, now: float) -> bool:
         """Return whether to announce the wait called ``wait`` now; its first call starts the wait."""
+        # Strip numbers and hashes, so that a reason that differs only in those counts as unchanged.
         subject = _VALUES.sub("", reason)
         last_at, last_subject = self._last.setdefault(wait, (now, None))
         if now - last_at < (REPEAT_S if subject == last_subject else ANNOUNCE_AFTER_S):

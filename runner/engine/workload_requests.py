@@ -59,7 +59,11 @@ class RunningWorkload:
 
     @property
     def fanout(self) -> int:
-        """The number of nodes at which each write is read."""
+        """The number of nodes at which each write is read, from 1 to ``MAX_FANOUT``.
+
+        ``every`` is a writer's interval, so this many reads per write cover all reading nodes (``read_at``)
+        once per ``PAIR_EVERY_S``.
+        """
         return max(1, min(MAX_FANOUT, ceil(len(self.read_at) * self.every / PAIR_EVERY_S)))
 
     @property
@@ -72,11 +76,20 @@ class RunningWorkload:
         return round(self.senders.index(node) / self.load.rate_hz, 9)
 
     def number(self, node: str, t: float) -> int:
-        """Return the number of the node's first request that is due at or after ``t``."""
+        """Return the sequence number of the node's first request that is due at or after ``t``.
+
+        Request i is due at the workload's start (``at``), plus the node's phase, plus i intervals
+        (``every``).
+        """
         return max(0, ceil((t - self.at - self.phase(node)) / self.every))
 
     def journal_fields(self) -> WorkloadEvent:
-        """Return the fields of the ``workload`` event."""
+        """Return the fields of the ``workload`` event.
+
+        ``walks`` is whether writes are searched for block by block, and ``counts`` whether the read-back can
+        detect duplicates. ``values`` names the lookups that compare the written value. ``rotation_s`` is the
+        time in which relayed writes reach every reading node; it is 0 on a single host.
+        """
         find = self.load.find
         lookups = {"find": find, "read": self.load.read}
         fields: WorkloadEvent = {

@@ -70,7 +70,12 @@ class WarmUp:
         return ""
 
     def awaited_control(self, now: float) -> str:
-        """Describe the workload's unfinished self-test; empty if there is none or the wait timed out."""
+        """Describe the self-test that the workload has yet to pass; empty if none is left or it timed out.
+
+        Each lookup (``find``, ``read``) must find a written key, and reject a key that was never sent.
+        Timeouts count from ``ready``, when the clients were ready. Without an acknowledged write, nothing is
+        awaited.
+        """
         if self.ready is None or not self._acknowledged:
             return ""
         for lookup, nodes in self._awaiting_rejection.items():

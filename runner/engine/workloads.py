@@ -93,7 +93,11 @@ class WorkloadController:
         return missing_variables((request.ask for request in requests), "workload")
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
-        """Refresh credentials and relay keys or, before the start, record heights. Raises LinkError."""
+        """Do the workloads' periodic work when a sample arrives. Raises LinkError.
+
+        Running workloads refresh rejected credentials and relay acknowledged keys to other hosts. Before they
+        start, record each node's height, which determines the first block to search for writes.
+        """
         if self._refused:
             self._live.if_reachable(self._refresh_credentials)
         if self._unrelayed_acks and not self._stopped:
@@ -150,11 +154,16 @@ class WorkloadController:
         return reasons[0] if reasons else ""
 
     def begin(self, zero: float) -> None:
-        """Start the workloads unless they are running. Raises LinkError, NetworkError."""
-        # The loop is empty if the workloads have been started already.
-        for load in self._loads if not self._running_by_id else ():
+        """Start the workloads unless they are running. Raises LinkError, NetworkError.
+
+        They start ``START_DELAY_S`` after the run-clock time ``zero``, or after now if that is later.
+        """
+        if self._running_by_id:
+            return
+        for load in self._loads:
             workload = RunningWorkload(
                 load,
+                # The key prefix is derived from the run, so that other runs' writes do not match.
                 "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest(),
                 max(zero, self._live.clock.now()) + START_DELAY_S,
                 load.timeout.seconds(self._live.driver.network.units),
@@ -232,7 +241,11 @@ class WorkloadController:
         return {id(workload): workload for workload in self._running_by_id.values()}.values()
 
     def _hand_over(self, workload: RunningWorkload, node: str) -> None:
-        """Move a node's request stream: end it after ``HAND_OVER_S`` and start a replacement from there."""
+        """Replace a node's request stream, because the node has moved or its credentials have changed.
+
+        The old stream ends, and the new one begins, at the first request that is due ``HAND_OVER_S`` from
+        now.
+        """
         first_numbers = {
             node: workload.number(node, self._live.clock.now() + HAND_OVER_S)
             if node in workload.senders
@@ -285,8 +298,13 @@ class WorkloadController:
         relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
 
     def _host_clock(self, event: Mapping[str, Any], timeout_s: float) -> HostClock:
-        """Return the conversion of an event's operations from their host's clock to the run clock."""
+        """Return the offset from the event's host clock to the run clock, with an error bound.
+
+        The bound is the error of the measured offset, plus the drift since the event's oldest operation
+        began.
+        """
         clock, measured = self._live.clock, self._live.driver.link.clocks()[event["host"]]
+        # That operation began at most one request timeout and one reporting delay before the event.
         age_s = max(0.0, clock.now() - clock.from_monotonic(event["at"])) + timeout_s + REPORT_DELAY_S
         return {
             "host": event["host"],
@@ -298,6 +316,7 @@ class WorkloadController:
 
     def finish(self) -> None:
         """Stop sending and read acknowledged writes back. Writes that cannot be read stay unknown."""
+        # Read back only after a complete run, or if a step timed out after all faults had healed.
         if self._live.ended_by not in COMPLETE and not self._live.stalled:
             return
         self._refused = {
@@ -348,7 +367,11 @@ class WorkloadController:
         emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within_s)
 
     def _request(self, action: str, within_s: float, **fields: Any) -> Any:
-        """Send a request, and process events until all that precede its reply are handled."""
+        """Send a request to the monitor processes (``eye``), and return the reply.
+
+        Events are processed meanwhile, including all that precede the reply. Raises _Interrupted and
+        LinkError.
+        """
         within_s += DRAIN_S
         meanwhile = self._poll
         reply = self._live.driver.link.request(

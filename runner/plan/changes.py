@@ -27,6 +27,7 @@ def model_at(
     """
     model = healthy_model(plan, t)
     for occurrence in plan.index.within(t, t) if among is None else among:
+        # Momentary faults are events, and leave the model unchanged.
         if not occurrence.fault.momentary and only in (None, occurrence.name):
             units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
             # If the effect does not depend on its start time, apply it once to all units together.
@@ -46,9 +47,10 @@ def model_at(
 
 
 def _candidate_spans(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
-    """Return the fault's intervals that can be active at ``t``.
+    """Narrow a fault's spans down to those that can be active at ``t``, to avoid scanning them all.
 
-    Intervals that cover all targets (those of a flapping fault) are sorted and disjoint.
+    Spans that cover all targets (``units`` is None), as those of a flapping fault do, are sorted and
+    disjoint. Only the last one that starts by ``t`` is then a candidate.
     """
     if len(spans) < 2 or spans[0].units is not None:
         return spans
@@ -95,6 +97,7 @@ def change_times(plan: Plan) -> list[float]:
 def change_at(plan: Plan, at: float) -> PlannedChange:
     """Return the scheduled network change at time ``at``. Computing its network model is slow."""
     active = plan.index.within(at, at)
+    # A span of zero length is a momentary event, such as a restart.
     events = [
         event
         for occurrence in active
@@ -110,6 +113,7 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
         ends=tuple(
             occurrence.name
             for occurrence in active
+            # With pending batches or an unfinished activity, the end is only provisional.
             if occurrence.end_s == at and not (occurrence.pending or occurrence.awaited)
         ),
     )
@@ -152,14 +156,21 @@ def phases(plan: Plan) -> list[PlannedPhase]:
 
 
 def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:
-    """Return the stake of the participants that have lost no layer to a kill, and the total stake."""
+    """Return the stake of the participants that are still running, and the total stake.
+
+    A participant stops counting once one of its layers is down.
+    """
     participants = participants_at(plan, at_s)
     alive = (name for name in model.nodes if model.status_of(name).status is not Status.DOWN)
     return voting.running_stake(participants, alive), participants.stake(model.nodes)
 
 
 def honest_quorum(plan: Plan) -> bool:
-    """Return whether the participants that have no twin hold a quorum."""
+    """Return whether the participants that have no twin hold a quorum.
+
+    A twin is a second node with a validator's keys. A participant is excluded, with all its nodes, if any of
+    them has a twin.
+    """
     participants = plan.participants
     duplicated = set(participants.whole(twin_originals(plan).values()))
     honest = participants.stake(name for name in participants.nodes if name not in duplicated)

@@ -50,6 +50,7 @@ def describe_fault(fault: Fault) -> str:
     if headline := fault.plan_headline(format_names):
         return headline
     fields = _explicit_fields(fault)
+    # The main field (``short``) is shown without its name, unless the fault has its own schedule.
     parts = [
         _format_value(getattr(fault, name))
         if name == fault.short and not fault.timed
@@ -136,6 +137,7 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     lines = [
         f"{side} ({count(names)}): {format_names(names)}" for side, names in occurrence.chosen.sides.items()
     ]
+    # List the targets if the fault has no sides, or if it only separates them from the rest.
     if not lines or "rest" in occurrence.chosen.sides:
         lines.insert(
             0,
@@ -150,7 +152,10 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
 
 
 def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
-    """Name the pairs, and report whether the twins of all steps together exceed f."""
+    """List each twin with the validator that it signs as, and say whether safety is still guaranteed.
+
+    The twins of all steps together are compared with f, the Byzantine stake that the quorum tolerates.
+    """
     if plan.scenario.network.quorum <= 1 / 2:
         bound = "exceed f: a majority quorum tolerates no double signing"
     elif honest_quorum(plan):
@@ -180,6 +185,7 @@ def describe_churn(occurrence: PlannedOccurrence) -> list[str]:
 
 def describe_duration(occurrence: PlannedOccurrence) -> str:
     """Describe a fault occurrence's start, end and duration."""
+    # An activity whose end is not known yet.
     if occurrence.awaited and occurrence.fault.beside:
         return (
             f"at {format_time(occurrence.start_s)}, for "

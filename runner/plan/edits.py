@@ -42,6 +42,7 @@ def with_steps(
         scenario = replace(scenario, limits=Limits(lose_quorum=True, time=scenario.limits.time))
     extended = replace(plan, scenario=scenario)
     if seed is not None:
+        # Plan once with the other seed and keep only the targets, so that the plan retains its own seed.
         reseeded = planning.again(replace(extended, seed=seed))
         extended = replace(
             extended,
@@ -108,7 +109,10 @@ def without_steps(scenario: Scenario) -> Scenario:
 
 
 def with_actual_durations(plan: Plan) -> Scenario:
-    """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed."""
+    """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed.
+
+    ``plan.finished`` gives the time at which each such occurrence began to heal.
+    """
     steps = _raw_steps(plan)
     healed = [
         occurrence
@@ -165,6 +169,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     Their active faults end at ``at_s``. Their pending faults, and steps that depend on those, are dropped.
     """
     plan = end_faults(plan, at_s, steps)
+    # The first start of each step that has begun. Replanning must not move it.
     start_by_step = {
         occurrence.step: occurrence.start_s
         for occurrence in reversed(plan.occurrences)
@@ -173,8 +178,10 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     dependencies = step_dependencies(plan)
     cancelled = {name for name in steps if name in dependencies and name not in start_by_step}
     unstarted = dependencies.keys() - start_by_step.keys()
+    # Cancel the unstarted steps that depend on cancelled ones, transitively.
     while dependents := {name for name in unstarted - cancelled if dependencies[name] & cancelled}:
         cancelled |= dependents
+    # A repeating step that has begun loses only its later occurrences.
     cancelled |= {
         occurrence.name
         for occurrence in plan.occurrences
@@ -188,7 +195,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
 def clear_faults(plan: Plan, at_s: float) -> Plan:
     """Return the plan for a network that was healed at ``at_s`` and keeps running.
 
-    Only steps that have already started nodes remain.
+    Only the steps that have brought up nodes by then remain, so that those nodes stay in the network.
     """
     kept_steps = {
         occurrence.step
@@ -207,6 +214,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)} | {
         *plan.open_steps
     }
+    # Also keep the steps that the kept ones depend on, transitively.
     while needed := {dependency for step in kept_steps for dependency in dependencies[step]} - kept_steps:
         kept_steps |= needed
     pruned = {occurrence.name for occurrence in plan.occurrences if occurrence.step not in kept_steps}

@@ -33,6 +33,7 @@ class IntervalIndex(Generic[Item]):
         """Return the items that overlap ``[first_s, last_s]``, in insertion order."""
         overlapping = []
         for width, cells in self._cells.items():
+            # Start one cell earlier, because an item may extend from there into the range.
             low, high = first_s // width - 1, last_s // width
             is_narrow = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
             for cell in (low + i for i in range(int(high - low) + 1)) if is_narrow else cells:

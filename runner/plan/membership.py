@@ -22,7 +22,10 @@ def waiting_nodes(scenario: Scenario) -> frozenset[str]:
 
 
 def absent_nodes(scenario: Scenario, occurrences: OccurrenceIndex, at_s: float) -> frozenset[str]:
-    """Return the waiting nodes that no ``start`` step has started by ``at_s``."""
+    """Return the waiting nodes that no ``start`` step has started by ``at_s``.
+
+    ``up_from`` maps each node to the time at which a step first starts it.
+    """
     return frozenset(
         node for node in waiting_nodes(scenario) if occurrences.up_from.get(node, math.inf) > at_s
     )
@@ -56,7 +59,10 @@ def participants_at(plan: Plan, at_s: float) -> Participants:
 
 
 def departed_nodes(occurrences: Sequence[PlannedOccurrence], at_s: float) -> frozenset[str]:
-    """Return the nodes that have left the network permanently before ``at_s``."""
+    """Return the nodes that have left the network permanently before ``at_s``.
+
+    Only faults with their own schedule (``timed``), such as churn, remove nodes: by a span without an end.
+    """
     return frozenset(
         node
         for occurrence in resolve_takeovers(occurrences)
@@ -76,6 +82,8 @@ def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[Planned
     outlasting_kinds = {occurrence.kind for occurrence in occurrences if _outlasts(occurrence)}
     if not outlasting_kinds:
         return tuple(occurrences)
+    # (fault kind, node or link) → the (start, end, occurrence) of each of its spans. An end of -1 means that
+    # the span never ends.
     intervals_by_unit: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
     for occurrence in occurrences:
         for span in occurrence.spans if occurrence.kind in outlasting_kinds else ():
@@ -126,6 +134,7 @@ def _split_spans(
                 if other is occurrence or other.start_s < (occurrence.end_s or 0.0) or start <= active_since:
                     continue
                 units_by_span.setdefault((active_since, start), set()).add(unit)
+                # The effect resumes when the other fault ends, unless that one is instantaneous or permanent.
                 active_since = end if end > start else None
             if active_since is not None:
                 units_by_span.setdefault((active_since, None), set()).add(unit)

@@ -74,6 +74,7 @@ def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     keep their start times.
     """
     _occurrence(plan, occurrence_name)  # raises KeyError for an unknown occurrence
+    # The first start of each step that has begun; reversed, so that the earliest occurrence wins.
     start_by_step = {
         occurrence.step: occurrence.start_s
         for occurrence in reversed(plan.occurrences)
@@ -247,6 +248,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         if name in state.plan.withdrawn:
             break
         at_s = spans.round_time(start + number * every_s)
+        # Repeats reuse the first occurrence's targets, except with ``redraw`` or a self-scheduled fault.
         needs_new_targets = (
             number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
         )
@@ -260,6 +262,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
                     " increase 'every' or shorten 'for'"
                 )
             at_s = max(at_s, previous.end_s)
+        # A later occurrence may have been given its start at run time.
         at_s = state.plan.activated.get(name, at_s) if planned else at_s
         is_late = at_s > spans.round_time(start + number * every_s)
         try:
@@ -311,16 +314,19 @@ def _choose_targets(
     Targets that the plan already has under ``name``, from a replay or from earlier planning, are reused.
     """
     plan = state.plan
+    # The step's own earlier occurrences are not indexed yet, so find the nodes that they started or removed.
     started_at = OccurrenceIndex(earlier if "started" in step.fault.claims() else ()).up_from
     started_nodes = {node for node, since in started_at.items() if since <= at_s}
     departed = departed_nodes(
         [*state.timed, *(occurrence for occurrence in earlier if occurrence.fault.timed)], at_s
     )
     reused = plan.choices.get(name)
+    # The occurrence's latest end, to find the nodes that other steps of this kind occupy meanwhile.
     duration_s = _duration_s(step, state.units)
     open_ended = step.roll is not None or duration_s is None
     heal_s = times.seconds(step.heal.over, state.units) if step.heal else 0.0
     end_s = float("inf") if open_ended else at_s + (duration_s or 0.0) + heal_s
+    # Observations are stored under the step's name, or under the occurrence's name for a redrawn repeat.
     observation_key = name if number and step.repeat and step.repeat.redraw else step.name
     pool = Pool(
         nodes=plan.nodes,
@@ -345,7 +351,10 @@ def _choose_targets(
 
 
 def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
-    """Complete targets reused from an earlier run with per-node random values derived from the seed."""
+    """Complete targets reused from an earlier run with per-node random values derived from the seed.
+
+    The values (``draws``) come from a fresh selection, and are used only if it picks the same targets.
+    """
     try:
         fresh = step.fault.choose(pool)
     except (ChoiceError, Undecided):
@@ -365,9 +374,12 @@ def _schedule_occurrence(
 ) -> PlannedOccurrence:
     """Lay out one occurrence in time, applying the step's onset, heal, roll and flap settings."""
     units, plan = state.units, state.plan
+    # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
     stays = step.fault.stays and step.lasting is None
     duration_s = None if stays else _duration_s(step, units)
     chosen = replace(chosen, participants=plan.participants)
+    # Nodes or links are scheduled individually only if the step staggers them. Those of one participant
+    # change together.
     staggered = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
     unit_groups = spans.group_units(staggered, plan.participants)
     unit_names = tuple(unit_groups)

@@ -47,6 +47,7 @@ def blocked_link_counts(model: NetworkModel) -> Counter[str]:
     blocks, cuts = model.on_links(PortCut)
     counts: Counter[str] = Counter()
     for (i, j), cut in cuts.items():
+        # ``i`` and ``j`` index groups of nodes. Within one group, a node has no link to itself.
         links = len(blocks[i]) * (len(blocks[j]) - (i == j))
         counts[f"links without {', '.join(map(str, cut.ports))}"] += links
     return counts

@@ -66,6 +66,7 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
 def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
     """Count the directed links that are degraded in a phase, relative to the baseline."""
     baseline = healthy_model(plan, phase.start_s)
+    # A model's rules begin with the baseline's, so the remaining ones come from faults.
     if not any(
         isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(baseline.rules) :]
     ):
@@ -79,6 +80,8 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
         for j, baseline_block in enumerate(baseline_blocks)
         if block & baseline_block
     }
+    # ``source`` and ``target`` are such intersections, as (phase block, baseline block). Count the links
+    # between two of them if their condition differs from the baseline's; no node has a link to itself.
     unshaped = LinkCondition()
     return sum(
         size * (sizes[target] - (source == target))
@@ -144,6 +147,7 @@ def _max_delay_s(plan: Plan) -> float:
 def all_cut(plan: Plan, occurrence: PlannedOccurrence, at: float) -> bool:
     """Return whether other faults cut every link that this fault degrades at time ``at``."""
     model, isolated = model_at(plan, at), model_at(plan, at, among=[occurrence])
+    # Drop the baseline's rules, which come first, to leave only this fault's own.
     own_model = NetworkModel(isolated.nodes, rules=isolated.rules[len(healthy_model(plan, at).rules) :])
     blocks, shaped = own_model.on_links(LinkCondition)
     return bool(shaped) and all(

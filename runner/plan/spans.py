@@ -109,6 +109,7 @@ def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     schedule = _schedule(timing, units)
     if not timing.stays:
         return schedule
+    # A persistent fault (``stays``) is never healed; its occurrence ends when the last span starts.
     last_start_s = max((span.start_s for span in schedule.spans), default=timing.start_s)
     return SpanSchedule(schedule.spans, last_start_s, last_start_s, schedule.pending)
 
@@ -135,7 +136,11 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
 
 
 def _clamp_offset(offset_s: float | None, duration_s: float | None, planned_s: float | None) -> float | None:
-    """Adjust a time offset within a fault that may have been healed early; None if it is dropped."""
+    """Adjust a time offset within a fault that may have been healed early; None if it is dropped.
+
+    ``duration_s`` is the fault's actual duration, and ``planned_s`` the planned one. An offset at or after
+    the planned end moves to the actual end, and one between the two ends is dropped.
+    """
     if offset_s is None or duration_s is None or offset_s <= duration_s:
         return offset_s
     return duration_s if planned_s is not None and offset_s >= planned_s else None
@@ -151,6 +156,7 @@ def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     end = None if duration_s is None else round_time(start + duration_s)
     if timing.flap is not None and end is not None:
         return SpanSchedule(_flapping_spans(start, end, *timing.flap), end, end)
+    # A sustained fault that was healed at its very start never applies.
     spans = () if duration_s == 0 and not timing.momentary else (Span(start, end),)
     return SpanSchedule(spans, end, end)
 
@@ -164,7 +170,11 @@ def _actual_duration(timing: Timing) -> float | None:
 
 
 def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | None) -> SpanSchedule:
-    """Lay out a fault whose units are affected or healed one after another."""
+    """Lay out a fault whose units are affected or healed one after another.
+
+    Healing begins ``duration_s`` after the start, or never if that is None. A unit whose onset would not come
+    before then is left out.
+    """
     start = timing.start_s
     onset_at = _spread_times(timing.onset, units, start)
     if timing.momentary:
@@ -192,9 +202,9 @@ def _spread_times(spread: UnitSpread | None, units: Sequence[Unit], start: float
         return dict.fromkeys(order, round_time(start))
     times = {}
     for position, unit in enumerate(order):
-        times[unit] = round_time(
-            start + spread.over_s * (position * increments // len(order)) / (increments - 1)
-        )
+        # Several units share an increment if there are more than ``MAX_INCREMENTS`` of them.
+        increment = position * increments // len(order)
+        times[unit] = round_time(start + spread.over_s * increment / (increments - 1))
     return times
 
 
@@ -214,9 +224,11 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     if timing.roll_every_s is not None:
         starts = [round_time(timing.start_s + i * timing.roll_every_s) for i in range(len(batches))]
     else:
+        # ``timing.batches`` has the starts of the later batches, as decided at run time so far.
         starts = [timing.start_s, *map(round_time, timing.batches)][: len(batches)]
     pending = tuple(batches[len(starts) :])
     if timing.stop_s is not None:
+        # An early heal drops all batches that have not started by then.
         starts, pending = [start_s for start_s in starts if start_s < timing.stop_s], ()
     spans = []
     for start, batch in zip(starts, batches, strict=False):
@@ -225,6 +237,7 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
             end = timing.stop_s if end is None else min(end, timing.stop_s)
         spans.append(Span(start, end, frozenset(batch)))
     ends = [span.end_s for span in spans if span.end_s is not None]
+    # The occurrence ends with its last span, and never if any span has no end.
     end_s = (max(ends) if ends else timing.start_s) if len(ends) == len(spans) else None
     return SpanSchedule(tuple(spans), end_s, end_s, pending)
 

@@ -35,6 +35,8 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         occurrences = self._occurrences.by_name(step)
         if not occurrences:
             raise Undecided(word)
+        # A repeating step may have a next occurrence whose targets are chosen only at run time. A selector
+        # that could refer to that occurrence is undecided.
         next_draw = self._occurrences.next_draws.get(step)
         if suffixes and suffixes[0].isdigit():
             occurrences = [

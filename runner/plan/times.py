@@ -28,6 +28,9 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
 
     Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and
     TimeError if it can never occur.
+
+    The time's anchor is the steady state, a protocol boundary (``next``, ``nth``), or the start or end of the
+    step that it names.
     """
     offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "steady":
@@ -65,6 +68,7 @@ def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s:
     offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "nth":
         return round_time(genesis_s + moment.number * unit_s + offset_s)
+    # Begin at the last boundary whose result is not after time 0, then advance past any negative times.
     number = max(0, -(genesis_s + offset_s) // unit_s)
     at_s = genesis_s + number * unit_s + offset_s
     while at_s < 0 or genesis_s + number * unit_s < 0:

@@ -32,7 +32,11 @@ class PlannedWindow:
 
 
 def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
-    """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled."""
+    """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled.
+
+    ``always`` has a single window, and ``before`` none. ``after: faults`` has one, which opens after the last
+    fault. An ``after`` window is omitted while the end that it follows is unknown.
+    """
 
     def window(occurrence: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
         times = window_times(expectation, plan.scenario.network.units, begins_s, ends_s)

@@ -16,7 +16,11 @@ from runner.scenario.model import Named, Scenario
 
 
 def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply) -> None:
-    """Journal the call, and reply with a scenario that has only this expectation."""
+    """Handle a client's request to evaluate one more expectation from now on.
+
+    Journal the request, and reply with a scenario that contains only this expectation. Raises RequestRefused
+    if the timeline is not running, the run lacks the data, or the name is taken.
+    """
     if live.over or live.clock.zero is None:
         raise RequestRefused(live.why or "the run is not in progress")
     plan = live.scheduler.plan

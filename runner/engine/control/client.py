@@ -137,7 +137,10 @@ def is_listening(run: Folder) -> bool:
 
 
 def newest_live_run(folder: Folder) -> str | None:
-    """Return the newest run directory in ``folder`` that has a live network."""
+    """Return the newest run directory in ``folder`` that has a live network.
+
+    Runs are ordered by the modification time of their control socket. Return None if none is listening.
+    """
     try:
         runs = [os.path.join(folder, name) for name in os.listdir(folder)]
     except OSError:

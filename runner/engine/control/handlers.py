@@ -63,9 +63,10 @@ class ControlRequests:
             reply({"error": str(error), "refused": True})
 
     def _handle_after_run(self, message: Mapping[str, Any], reply: Reply) -> bool:
-        """Defer a request until the run has ended; return whether it was handled.
+        """Handle a deferred timeline edit once the run has ended; return whether it has been answered.
 
-        A fault injected into a run that is ending would be healed with the run, or never.
+        The edit must wait because a fault injected into a run that is ending would be healed with the run, or
+        never. It is refused if the network has been shut down.
         """
         if self._live.is_down:
             reply({"error": "the run is over, and its network has been shut down", "refused": True})

@@ -18,6 +18,7 @@ def require_injectable(plan: Plan, new_steps: Collection[str], network: Network)
     for step in (plan.steps[name] for name in new_steps):
         if step.kind in TIMELINE_ONLY:
             raise RequestRefused(f"'{step.kind}' {_REFUSAL}")
+        # ``beside`` marks a fault that runs outside the agents, such as a Chaos Toolkit activity.
         if step.fault.beside:
             raise RequestRefused(f"an activity {_REFUSAL}")
     # A local node gets its own disk device, or I/O interception, only when the network starts.

@@ -95,14 +95,17 @@ class RunProcess(ControlClient):
 
     @property
     def exit_reason(self) -> str:
-        """The reason that the subprocess ended; empty while it is running."""
+        """The reason that the subprocess ended; empty while it is running and has reported no outcome."""
         if not self.wait(0) and not self.over:
             return ""
         return "; ".join(self.reasons) or self._last_error_line
 
     @property
     def reasons(self) -> list[str]:
-        """The outcome's message, unless another reason contains it, with its problems and reasons."""
+        """The messages that explain the run's outcome (``over``): its problems, then its reasons.
+
+        The outcome's own message comes first, unless one of the others already contains it.
+        """
         reasons = [str(reason) for key in ("problems", "reasons") for reason in self.over.get(key, ())]
         message = str(self.over.get("message") or "")
         return (
@@ -111,6 +114,7 @@ class RunProcess(ControlClient):
 
     def await_steady(self) -> str:
         """Wait for the steady state; return an error message, or an empty string on success."""
+        # ``run`` is an empty path until the subprocess has reported its run directory.
         while not (self.run.name and is_listening(self.run)):
             if self.wait(POLL_INTERVAL_S):
                 return self.exit_reason
@@ -130,7 +134,11 @@ class RunProcess(ControlClient):
 
 
 def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orphaned: str) -> None:
-    """Run the child's side. ``orphaned`` is the stop reason for EOF, unless the task has one."""
+    """Run the subprocess's side: read a task from stdin, pass it to ``work``, and report the outcome.
+
+    A further line on stdin stops the run, with that line as the reason. If the parent closes stdin instead,
+    the reason is ``orphaned``, which the task may override.
+    """
     sys.stdout = sys.stderr  # keep stray output out of the protocol
     # Not sys.stdin: a thread that is still reading it would abort the interpreter's shutdown.
     parent = os.fdopen(os.dup(0), "rb")

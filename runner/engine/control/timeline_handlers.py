@@ -78,7 +78,11 @@ class TimelineRequests:
         }
 
     def _inject(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Add steps to the timeline. A step without ``at`` starts, or awaits its condition, from now."""
+        """Add a client's steps to the timeline, and reply with the targets and end of the first one.
+
+        A step without ``at`` starts, or awaits its condition, from now. The client's times count from the
+        timeline time ``since_s``. Raises RequestRefused for a duplicate name or a start in the past.
+        """
         live, now, earliest_start = self._live, self._now(), self._earliest_start()
         plan, since_s = live.scheduler.plan, float(message.get("since_s") or 0.0)
         used_names = {step.name for step in plan.scenario.timeline}
@@ -101,6 +105,7 @@ class TimelineRequests:
             steps,
             since_s=since_s,
             seed=message.get("seed"),
+            # Only an externally controlled (``led``) run keeps its blast radius and quorum limits.
             unlimited=not live.run_control.led,
         )
         new_step_names = {step["name"] for step in steps}
@@ -120,7 +125,10 @@ class TimelineRequests:
         reply(_injection_reply(extended_plan, steps[0]["name"]))
 
     def _reply_when_active(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Reply with a step's targets and times once it is active."""
+        """Reply with a step's targets and times once it is active.
+
+        Reply with an error if the step does not exist or will never start.
+        """
         live, name, was_over = self._live, str(message.get("step")), self._live.over
 
         def try_reply() -> bool:
@@ -202,7 +210,10 @@ class TimelineRequests:
         self._end_faults_and_reply(edits.end_faults(plan, at), at, reply)
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """End a session's active faults and cancel its pending steps."""
+        """End a session's active faults and cancel its pending steps.
+
+        ``whose`` is the session's ID, and ``present`` maps each open session to the names of its steps.
+        """
         live, at = self._live, self._earliest_start()
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         self._end_faults_and_reply(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
@@ -216,6 +227,7 @@ class TimelineRequests:
         """Switch to a plan that ends some faults at ``at``, and reply once they have ended."""
         live = self._live
         old_plan = live.scheduler.plan
+        # The faults to wait for are those that have started and that the new plan changes.
         ended_names = [
             occurrence.name
             for occurrence in new_plan.occurrences
@@ -236,9 +248,14 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
+        """Reply with a scenario that has only the client's expectation, and when it can be judged.
+
+        If the message has no expectation, the scenario has none either, and the time applies to the faults.
+        ``closes_s`` is that time on the timeline, or None if it is not known yet.
+        """
         live = self._live
-        # After an externally controlled (``led``) run has ended, use the plan that it executed.
+        # ``followed`` is the plan as it was executed. Use it once an externally controlled (``led``) run has
+        # ended.
         plan = live.followed if live.followed is not None and live.run_control.led else live.scheduler.plan
         expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.load_document(
@@ -318,6 +335,7 @@ class TimelineRequests:
             if live.clock.zero is None:
                 self._refuse_if_over()
                 return False
+            # ``followed`` is set if the network was kept after its run; earlier sessions may have left steps.
             if live.followed is not None:
                 self._forget_finished_steps()
             # A message with ``whose`` opens a client session with that ID.
@@ -332,6 +350,7 @@ class TimelineRequests:
         """Drop finished steps when a new client session starts on a long-lived network."""
         live = self._live
         old_plan = live.scheduler.plan
+        # A step counts as finished only once the agents have applied its last change.
         until_s = min(live.scheduler.begun_until, live.clock.timeline())
         pruned_plan = edits.prune_finished(old_plan, until_s)
         dropped_steps = {step.name for step in old_plan.scenario.timeline} - {

@@ -22,7 +22,10 @@ from runner.scenario.model import Network
 
 
 def check_hosts(network: Network) -> Iterator[Capability]:
-    """Start the network's agents and yield each host's capabilities."""
+    """Start the network's agents and yield each host's capabilities.
+
+    The two flags of a ``Capability`` say whether it is available, and whether trials need it.
+    """
     if network.deploy is not None:
         summary = f"{len(drivers.nodes_of(network))} will be deployed; each trial then checks their hosts"
         yield Capability(node_term(network.driver), True, True, summary)
@@ -64,7 +67,11 @@ def check_hosts(network: Network) -> Iterator[Capability]:
 
 
 def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capability]:
-    """Report obstacles to verifying faults between hosts. ``alone`` means that each host has one node."""
+    """Report obstacles to verifying faults between hosts.
+
+    ``routes`` has the node pairs that no probe reaches (``unreachable``), and those whose probes must use the
+    nodes' own ports (``routed``). ``alone`` means that each host has only one node.
+    """
     name = "verification of partitions"
     if routes.unreachable:
         yield Capability(name, False, False, describe_unreachable(routes.unreachable), OPEN_PORTS)
@@ -80,7 +87,10 @@ def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capabil
 
 
 def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:
-    """Return the driver settings without the hosts that have no nodes, so that none is contacted."""
+    """Return the driver settings without the hosts that have no nodes, so that none is contacted.
+
+    ``network.place`` holds the driver settings.
+    """
     if "inventory" not in network.place:
         return network.place
     used = {host for group in network.groups for host in group.hosts}
@@ -91,6 +101,9 @@ def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:
 
 
 def node_term(driver: str) -> str:
-    """Return the driver's term for nodes, such as pods or containers."""
+    """Return the driver's term for nodes, such as pods or containers.
+
+    ``one`` is that term in the singular.
+    """
     group = drivers.group_of(driver)
     return f"{group.one}s" if group else "nodes"

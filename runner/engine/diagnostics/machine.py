@@ -54,9 +54,9 @@ def run_probes() -> tuple[Mapping[str, Any], str]:
     with suppress(ValueError):
         return json.loads(completed.stdout), ""
     stderr = completed.stderr.strip().splitlines()
-    return {}, stderr[-1].removeprefix(
-        "seatrial: "
-    ) if stderr else f"the kernel probes exited with code {completed.returncode}"
+    if stderr:
+        return {}, stderr[-1].removeprefix("seatrial: ")
+    return {}, f"the kernel probes exited with code {completed.returncode}"
 
 
 def _kernel_capabilities(results: Mapping[str, Any], probe_error: str) -> list[Capability]:

@@ -36,11 +36,14 @@ class Anchors:
         """The earliest time at which an anchor needs a check."""
 
     def add(self, name: str, point: Point, t: float) -> None:
-        """Keep the node's block from before the fault ``name``."""
+        """Save the node's block from before the fault ``name``, which starts at ``t``, for a later re-read.
+
+        A watched block is due for a check at once; any other only after the fault ends or the node restarts.
+        """
         self._anchors.pop(name, None)
         ended = [fault_name for fault_name, anchor in self._anchors.items() if not anchor.fault_active]
         # At the limit, drop the second oldest anchor among those whose fault has ended.
-        if len(self._anchors) >= MAX_ANCHORS and ended[1:]:
+        if len(self._anchors) >= MAX_ANCHORS and len(ended) > 1:
             del self._anchors[ended[1]]  # 'after: faults' needs the first fault's anchor
         self._anchors[name] = _Anchor(point, t, attempts=1) if self._watched else _Anchor(point, inf)
         self._reschedule()
@@ -66,6 +69,7 @@ class Anchors:
         for anchor in self._anchors.values():
             height, digest = anchor.point
             if anchor.due <= sent and height in hashes:
+                # The block has been read, so it loses its priority. Only a watched block is checked again.
                 anchor.due, anchor.attempts = sent + REPEAT_S if self._watched else inf, 0
                 if hashes[height] == digest:
                     confirmed.append(anchor.point)
@@ -73,7 +77,10 @@ class Anchors:
         return confirmed
 
     def urgent_height(self, tip: int, t: float) -> int | None:
-        """Choose a pre-fault block that the node has reached but not confirmed since a fault or restart."""
+        """Choose a pre-fault block that the node has reached but not confirmed since a fault or restart.
+
+        Return its height, or None if there is none. Such a block still has priority ``attempts`` left.
+        """
         if self.due > t:
             return None
         return self._choose(
@@ -81,7 +88,11 @@ class Anchors:
         )
 
     def routine_height(self, tip: int, t: float) -> int | None:
-        """Choose, round-robin, the next pre-fault block that is due for a periodic re-read."""
+        """Choose, round-robin, the next pre-fault block that is due for a periodic re-read.
+
+        Return its height, or None if there is none. The node must have reached the block, which may be chosen
+        up to half a period before it is due.
+        """
         if not self._watched:
             return None
         due = [
@@ -97,7 +108,11 @@ class Anchors:
 
     @staticmethod
     def _choose(anchors: list[_Anchor], t: float) -> int | None:
-        """Choose the anchor with the most priority queries left, then the one queried longest ago."""
+        """Return the height of the next pre-fault block to query, and count the query; None if there is none.
+
+        The block with the most priority attempts left wins, then the one queried longest ago, then the
+        newest.
+        """
         if not anchors:
             return None
         anchor = min(reversed(anchors), key=lambda candidate: (-candidate.attempts, candidate.queried))

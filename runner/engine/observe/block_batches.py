@@ -54,7 +54,11 @@ class BlockBatches:
         self._old_heights = None if self._old_heights is None else []
 
     def next_heights(self, count: int) -> list[int]:
-        """Return at most ``count`` heights to read in the next round."""
+        """Remove and return at most ``count`` queued heights to read in the next round.
+
+        Heights that the tip has just passed come first, with a lower block and the tip around them. Blocks
+        from before the run fill the remaining places.
+        """
         # Two places are reserved for the blocks below and above the recent heights.
         recent, self._recent_heights = self._recent_heights[: count - 2], self._recent_heights[count - 2 :]
         heights = list(dict.fromkeys([self._height_below_recent, *recent, self._tips[-1]])) if recent else []
@@ -63,7 +67,11 @@ class BlockBatches:
         return heights
 
     def empty_slots(self, results: Mapping[int, Lookup]) -> list[int]:
-        """Return the heights of one round that have no block, although a lower and a higher one has."""
+        """Return the heights of one round that have no block, although a lower and a higher one has.
+
+        Only blocks from the running process's first tip on count, because a snapshot sync may have left a gap
+        below that tip.
+        """
         if self._first_tip is None:
             return []
         found_heights = [

@@ -70,7 +70,8 @@ def audit(
 def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
     """Choose the block heights to re-read from all nodes.
 
-    These are the highest heights that all, half and two of the nodes have, then a spread of others.
+    These are the highest heights that all nodes, half of the nodes and two nodes have reached. They are
+    followed by ``SPREAD`` heights, evenly spaced from the first height seen in the run up to the median tip.
     """
     tips = sorted(chain.reached for chain in chains if chain.reached is not None)
     if not tips:
@@ -111,6 +112,7 @@ class _NodeAudit:
         return self._queue.pop(0) if control_height is None and self._queue else control_height
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
+        """Return this node's request for the block at ``height``."""
         return at_height(requests[self._query.key], self._query.height(height))
 
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
@@ -128,6 +130,7 @@ class _NodeAudit:
         if result == "found":
             self._hashes[height] = dict(query.points(self._fact))[height]
         else:
+            # A status of 0 means that the node did not respond at all.
             self._failures += not status
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
@@ -136,7 +139,10 @@ class _NodeAudit:
             self._hashes[empty_height] = EMPTY
 
     def result(self) -> NodeAudit:
-        """Return the hashes that were read, the number of heights wanted, and why the first is missing."""
+        """Return the blocks that were read, the number of heights requested, and why one is missing.
+
+        The reason is that of the first unread height, or else says why there was nothing to read.
+        """
         unread = (height for height in self._heights if height not in self._hashes)
         reasons = (
             f"height {height}: {self._reasons.get(height, 'the audit ended first')}" for height in unread

@@ -36,7 +36,7 @@ class EmptySlots:
         self._backoff = 0
 
     def saw_tip(self, height: int) -> None:
-        """Remember a height at which the node had a block."""
+        """Remember a height at which the node had a block, and drop higher tips, which a reorg abandoned."""
         while self._tips and self._tips[-1] >= height:
             self._tips.pop()
         self._tips.append(height)
@@ -76,7 +76,11 @@ class EmptySlots:
         return None
 
     def _start_verification(self, height: int) -> None:
-        """Start verifying an absent height, if the node has had tips near it on both sides."""
+        """Plan the queries that prove a missing block to be an empty slot, rather than pruned or unindexed.
+
+        A nearby higher block must be served, the height must be missing again, and a nearby lower block must
+        be served. Nothing is planned without former tips on both sides, or while backing off after a failure.
+        """
         if self._backoff:
             self._backoff -= 1
             return

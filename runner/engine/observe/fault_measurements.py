@@ -90,7 +90,11 @@ class Measurements:
             kind.forget(occurrences)
 
     def schedule_baselines(self, plan: Plan) -> None:
-        """Schedule baseline measurements for newly planned faults."""
+        """Schedule baseline measurements for newly planned faults.
+
+        Only faults whose verification compares with a pre-fault measurement need one. It is taken once per
+        occurrence, as soon as the timeline has begun.
+        """
         claims_with_baseline = frozenset().union(*self._baseline_claims.values())
         new_occurrences = [
             occurrence
@@ -112,11 +116,10 @@ class Measurements:
     def _measure_baselines(self, plan: Plan, occurrences: list[PlannedOccurrence]) -> None:
         """Take the pre-fault measurements of these occurrences, in the time left until the next change."""
         now = self.timeline()
-        available_s = (
-            min((change_s for change_s in change_times(plan) if change_s > now), default=float("inf"))
-            - now
-            - BEFORE_END_S
+        next_change_s = min(
+            (change_s for change_s in change_times(plan) if change_s > now), default=float("inf")
         )
+        available_s = next_change_s - now - BEFORE_END_S
         for kind, claim_names in self._baseline_claims.items():
             if matching := [
                 occurrence for occurrence in occurrences if occurrence.fault.claims() & claim_names
@@ -126,7 +129,9 @@ class Measurements:
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
         """Schedule the measurements of the phase between this change and the next."""
         now = self.timeline()
+        # No change follows the run's last phase, so a fixed time limit ends its measurements.
         until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
+        # The final heal is the change whose model has no conditions left.
         healed = self._ending and not change.model.describe()
         self._phase_jobs = []
         # Of the previous phase's jobs, keep only the quick ones that are almost due.

@@ -29,7 +29,11 @@ class AuditContext(EventLoop, Protocol):
 
 
 def run_audit(live: AuditContext) -> None:
-    """Write an ``audit`` event for each fact that can be queried by height. A signal cuts the audit short."""
+    """Re-read blocks from the running nodes, and write an ``audit`` event for each fact queried by height.
+
+    The audit is cut short by a signal, a lost agent, or a time limit of ``BUDGET`` request timeouts. Requests
+    run in a thread, so that events are processed and the lease is renewed meanwhile.
+    """
     link, started_at, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
 
     def must_stop(timeout_s: float) -> bool:
@@ -54,6 +58,7 @@ def run_audit(live: AuditContext) -> None:
             emit(live.write, ProgressEvent, text=f"the final audit failed: {error}")
         return None
 
+    # The model lists a status only for nodes that a fault keeps from running.
     stopped = live.scheduler.model.describe().get("status", {})
     running = [node.name for node in live.driver.nodes if node.name not in stopped]
     try:

@@ -90,7 +90,8 @@ class HeightSchedule:
         """Return query key → the height to request after the sample at ``t``."""
         self._round += 1
         chosen: dict[str, int | str] = {}
-        # Two facts may share one query: they take turns.
+        # Two facts may share one query, and the later choice wins. Reverse the order every two rounds, so
+        # that they take turns.
         for fact, chains, common in self._layers[:: -1 if self._round % 4 < 2 else 1]:
             for query, height in self._heights(fact, chains, common, t):
                 if query is not None and height is not None:
@@ -119,6 +120,8 @@ class HeightSchedule:
             yield chain.spare or chain.lookup, reread_height
             yield chain.lookup, control_height
             yield from chain.next_batch()
+            # The main query is free if it may compare nodes, has no empty-slot check to make, and is not
+            # needed for a re-read.
             if (
                 chain.lookup is not chain.spare
                 and control_height is None

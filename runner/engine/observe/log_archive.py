@@ -42,7 +42,10 @@ class LogArchive:
             self._poll()
 
     def _poll(self) -> None:
-        """Record a growth step for each log that has grown, merging steps in pairs if there are too many."""
+        """Record a growth step for each log that has grown, merging steps in pairs if there are too many.
+
+        A growth step is a log's new size, with the interval in which the log reached that size.
+        """
         previous_poll, self._polled_at = self._polled_at, self.now()
         for node, path in self._paths.items():
             steps, size = self._growth.setdefault(node, []), size_of(path)
@@ -57,7 +60,11 @@ class LogArchive:
                 ]
 
     def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], asked: float) -> None:
-        """Store an agent's excerpt of a node's log, whose ages count from the time ``asked``."""
+        """Store an agent's excerpt of a node's log, and record when each part of it was written.
+
+        Each entry has lines (``text``), and the ``ages`` in seconds of its start and end. Ages count back
+        from ``asked``, the run-clock time at which the excerpt was requested.
+        """
         path = self._folder / f"{node}{EXCERPT_SUFFIX}"
         self._paths[node], self._growth[node] = str(path), []
         with suppress(OSError), path.open("wb") as file:
@@ -82,6 +89,9 @@ class LogArchive:
 
 
 def _shifted(step: Growth, shifts: Sequence[tuple[int, int]]) -> Growth:
-    """Adjust a growth step's size for redaction. ``shifts`` has sorted (offset, size change) pairs."""
+    """Correct the log size in a growth step for the bytes that redaction added or removed before it.
+
+    ``shifts`` has sorted (offset, size change) pairs; the last one at or below the step's size applies.
+    """
     index = bisect_right(shifts, (step.size, inf))
     return step._replace(size=step.size + shifts[index - 1][1]) if index else step

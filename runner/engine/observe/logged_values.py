@@ -51,6 +51,7 @@ class LoggedValues:
         No lines are returned if the ``sampled`` facts already show all their values.
         """
         lines, skipped, self._lines, self._skipped = self._lines, sorted(self._skipped), [], set()
+        # A fact whose last reported line differed from the sample is reported again, even if they now agree.
         if not any(
             name in self._differs_from_sample or sampled.get(name) != value
             for line in lines

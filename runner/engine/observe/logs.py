@@ -65,6 +65,7 @@ class LogFollower:
         ``restart``: send the request even if no path changed, because hosts may have.
         """
         logs = {name: self._driver.log_of(name) for name in self._names}
+        # The agents must keep excerpts of logs that are not written into the run directory.
         if archive := self._archive:
             outside = [name for name, log in logs.items() if log and not archive.watch(name, log)]
             self._keeps_excerpts |= bool(outside)
@@ -79,6 +80,7 @@ class LogFollower:
         # Nodes that were running before the trial have older log lines, which must be skipped.
         if self._attached:
             fields["from"] = "end" if self._followed is None else "undated"
+        # ``eye`` addresses the monitor processes. They reply with the nodes whose log file is missing.
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
         unread = [name for name in self._names if name not in files or (self._attached and name in absent)]
         if unread != self._unread and self._patterns:
@@ -107,6 +109,7 @@ class LogFollower:
         """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""
         if event["event"] == "started":
             self._start_sizes[event["node"]] = event.get("logged") or 0
+        # ``certain`` says whether the exit is known to be a crash. Without it, any unexpected exit counts.
         is_crash = event["event"] in ("exited", "crashed") and event.get("certain", not event.get("expected"))
         if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
             return event
@@ -135,6 +138,7 @@ class LogFollower:
         else:
             keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
             fields = {key: event[key] for key in (*keys, "stamps_s", "resolution_s") if key in event}
+            # Clamp the start of the event's interval to the time between the run's start and the event.
             fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
 
@@ -143,6 +147,8 @@ class LogFollower:
         # A local node has no log file until it is started.
         nodes = {**dict.fromkeys(() if self._attached else event["absent"], 0), **event["nodes"]}
         self._last_report_by_host[host] = t
+        # ``_reports`` maps each node to (reporting host, time up to which its log was read). ``behind`` gives
+        # the seconds by which reading lags.
         for node in nodes:
             if node in self._reports and t - self._last_report_by_host[self._reports[node][0]] > _HANDOVER_S:
                 self._journal_gap(node, t)

@@ -68,7 +68,9 @@ class NodeChain:
         tip = (point[0] if isinstance(point, list) else None) if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.reached:
-            self.reached, self.first = self.tip, self.tip if self.first is None else self.first
+            self.reached = self.tip
+            if self.first is None:
+                self.first = self.tip
             self.slots.saw_tip(self.tip)
             if self._batch:
                 self._batches.saw_tip(self.tip)
@@ -110,7 +112,11 @@ class NodeChain:
         return sorted(confirmed)
 
     def reread_height(self, t: float) -> int | None:
-        """Choose a known block to read again, alternating between former tips and pre-fault blocks."""
+        """Choose a known block to read again, alternating between former tips and pre-fault blocks.
+
+        Return its height, or None. A pre-fault block that is unconfirmed since a fault or restart comes
+        first.
+        """
         if self.tip is None:
             return None
         height = self.anchors.urgent_height(self.tip, t)
@@ -125,12 +131,19 @@ class NodeChain:
         return list(zip(self._batch, heights, strict=False))
 
     def idle_height(self) -> int | None:
-        """Choose the tip if no other query would notice that its block was replaced."""
+        """Return the height to request when there is nothing else to read, or None to send no request.
+
+        That is the tip's height if the node has no query for its tip block, because a replacement of that
+        block would otherwise go unnoticed.
+        """
         return None if self._has_tip_query else self.tip
 
 
 def by_layer(chains: Mapping[str, NodeChain]) -> list[Mapping[str, NodeChain]]:
-    """Split the nodes' chains into those with comparable heights. One without a layer joins them all."""
+    """Group the nodes' chains by protocol layer, because only heights within a layer are comparable.
+
+    If any chain has no layer, all chains form one group.
+    """
     layers = dict.fromkeys(chain.layer for chain in chains.values())
     if "" in layers:
         return [chains]

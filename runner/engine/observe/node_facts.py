@@ -77,7 +77,11 @@ class QueryState:
     """The last parsed response: its body, the requested height, and the resulting reading."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
-        """Update this query's state from the sample at ``t``, and return whether anything changed."""
+        """Update this query's state from the sample at ``t``, and return whether anything changed.
+
+        ``answers`` is whether the node responds, ``asked`` the block height requested, ``fresh`` the new
+        blocks, and ``dated`` whether the facts are older than the sample.
+        """
         key = self.question.key
         if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
             return False  # the usual case, at every node of a large network
@@ -124,13 +128,14 @@ class QueryState:
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
-        # For a query that is not by height, take all blocks of the parsed reading, and the tip.
+        # ``fresh`` has only new blocks. For a query that is not by height (``asked`` is None), take all
+        # blocks of the parsed response, which is the last item of ``_read``, and the tip.
         if self.asked is None and self.responded and self._read is not None:
             points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
-        """Classify the latest response of a query by height."""
+        """Return ``found``, ``absent`` or ``failed`` for the block at the requested height (``asked``)."""
         if any(height == self.asked for height, _ in self.points(fact)):
             return "found"
         return "absent" if self._absent else "failed"
@@ -174,6 +179,7 @@ class QueryState:
         # A repeated body has the same timestamp, so its clock offset must be recomputed.
         timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
         facts = facts_at(reading, self.question.node, timestamp, wall_of)
+        # Ignore jitter in the clock offset, which would otherwise be journalled with every sample.
         old_offset, new_offset = (values.get("clock_error") for values in (self.facts, facts))
         if (
             old_offset is not None
@@ -203,12 +209,14 @@ class QueryState:
         self.facts = {name: value for name, value in self.facts.items() if self._logged[name] >= before}
 
     def _on_missed_poll(self) -> bool:
-        """Date the facts if a response is late, then expire them; return whether either happened now.
+        """Handle a sample without a response to this query; return whether its state changed.
 
-        Otherwise a hung node's old facts would count until the query timed out. A query that already failed
-        keeps its status. Queries by height never expire, because they are sent only on demand.
+        At first the facts are only marked as older than the sample (``dated``). After ``patience`` such
+        samples in a row they expire; otherwise a hung node's old facts would count until the query timed out.
         """
         self._awaited += 1
+        # Queries by height are sent only on demand, so they never expire. A query that has failed or never
+        # responded keeps its status.
         if self.question.about is not None or not (self.heard and self.answers):
             return False
         if self._awaited >= self.patience:
@@ -218,7 +226,10 @@ class QueryState:
         return not was_dated
 
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
-        """Record blocks fetched by height as history, and keep the highest as the fact's value."""
+        """Record blocks fetched by height as history, and keep the highest as the fact's value.
+
+        The blocks go into ``fresh``. A block is [height, hash]; other facts are returned unchanged.
+        """
         result = dict(facts)
         for name, value in facts.items():
             if isinstance(value, list):
@@ -227,7 +238,10 @@ class QueryState:
         return result
 
     def _reading(self) -> Reading:
-        """Parse the latest body, caching the result."""
+        """Parse the latest response body, reusing the result if the body and requested height are the same.
+
+        ``_read`` caches (body, requested height, parsed response).
+        """
         if self._read is None or self._read[0] is not self._body or self._read[1] != self.asked:
             previous_reading = self._read[2] if self._read else None
             reading = self.question.observer.reading(self._body, self.asked, previous_reading)
@@ -235,6 +249,7 @@ class QueryState:
         return self._read[2]
 
     def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
+        """Set whether the node responds (None if unknown), the error text, and the current facts."""
         self.answers, self.why, self.facts = answers, why, facts or {}
 
 
@@ -244,7 +259,12 @@ def _height_as_int(height: Any) -> int | None:
 
 
 def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) -> dict[str, Any]:
-    """Return a reading's facts, with timestamps converted to clock offset and ages in seconds."""
+    """Return a reading's facts, with timestamps converted to clock offset and ages in seconds.
+
+    ``stamp`` is the time of the response, and ``wall_of`` converts it to true wall-clock time on the node's
+    host. ``reading.wall_s`` is the node's own clock, and ``reading.since`` has the timestamps to turn into
+    ages.
+    """
     facts = {name: value for name, value in reading.facts.items() if value is not None}
     if stamp is not None and reading.wall_s is not None:
         facts["clock_error"] = round(reading.wall_s - wall_of(node, stamp), 3)
@@ -259,6 +279,7 @@ def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[Query
     states = []
     for query in questions:
         rounds_per_poll = max(1, round(query.every_s / round_s))
+        # Facts expire after this many samples without a response: the tolerated polls, plus the timeout.
         max_missed_rounds = MAX_MISSED_POLLS * rounds_per_poll + math.ceil((query.timeout_s or 0.0) / round_s)
         states.append(
             QueryState(
@@ -272,6 +293,8 @@ def incomplete_reason(states: Sequence[QueryState]) -> str:
     """Return why a node's facts are incomplete; a failure of its first query takes precedence.
 
     Failures of on-demand queries, and of queries that provide only peer facts, are ignored.
+
+    Return an empty string if nothing failed. A query's ``why`` is its error text.
     """
     first = states[0]
     if first.answers is not True or first.why:
@@ -317,10 +340,12 @@ def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
-    """Return when the facts that may be older than the sample were observed.
+    """Return the observation time of each fact that may be older than the sample.
 
     A derived fact is as old as its oldest input, including an input that a response lacked.
     """
+    # An infinite time stands for "as recent as the sample". ``lacking`` has a time for every fact that a
+    # query should provide, whether it did or not. In both, the query with precedence wins.
     times: dict[str, float] = {}
     lacking: dict[str, float] = {}
     for state in by_precedence(states):
@@ -358,6 +383,7 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """
     merged: dict[str, Any] = {}
     for state in by_precedence(states):
+        # ``about`` is set for a query by height.
         if state.question.about is not None and state.facts:
             # An old block must not stand in for a tip whose own query failed.
             tip_facts = {

@@ -56,7 +56,10 @@ class NodeRecord:
     def entry(
         self, sample: Mapping[str, Any], t: float, wall_of: WallOf, alive: bool | None, *, key: bool
     ) -> NodeEntry:
-        """Return the node's entry for the sample at ``t``. A ``key`` frame repeats what is unchanged."""
+        """Update the node from the sample at ``t``, and return its journal entry: the fields that changed.
+
+        ``alive`` is whether its process runs, if known. A key frame (``key``) also repeats what is unchanged.
+        """
         polled = self._polled
         restarted_at = self._reset_after_restart() if self.restarted_at <= t else None
         changes = [query.update(sample, t, wall_of) for query in polled]
@@ -73,6 +76,8 @@ class NodeRecord:
         # reported.
         if not (polled[0].heard if polled else alive is not None):
             return {}
+        # The status is (whether the node responds, why its facts are incomplete). Without polled queries,
+        # process liveness stands in for a response.
         status = (
             (polled[0].answers, incomplete_reason(polled)) if polled else (alive, "" if alive else NO_PROCESS)
         )
@@ -87,6 +92,7 @@ class NodeRecord:
         for chain in self.chains.values():
             chain.update(facts if answers else {}, t)
         entry: NodeEntry = {}
+        # Errors per fact are needed only if the node responds, but one of its several queries failed.
         errors = fact_errors(self.queries, facts) if answers and reason and len(self.queries) > 1 else None
         if is_key_frame or status != self._status or errors != self._fact_errors:
             entry["answers"] = answers
@@ -137,7 +143,11 @@ class NodeRecord:
         return changed | dict.fromkeys(previous.keys() - facts.keys())
 
     def _forget_abandoned(self, fact: str, height: int, digest: str) -> None:
-        """Forget the hashes that a new tip makes the judge discard, so that they are journalled again."""
+        """Forget the journalled hashes that a node's new tip invalidates, so that they are journalled again.
+
+        The judge discards the same ones: another hash at the tip's height, and all blocks above a tip that
+        fell.
+        """
         hashes = self.hashes.get(fact, {})
         if hashes.get(height, digest) != digest:
             del hashes[height]
@@ -150,7 +160,10 @@ class NodeRecord:
         self._tips[fact] = height
 
     def _changed_times(self, is_key_frame: bool) -> dict[str, float | None]:
-        """Return the event times that changed; None for a fact that is observed at every sample again."""
+        """Return the observation times of facts that are older than the sample, where those times changed.
+
+        A fact that is as recent as the sample again maps to None. A key frame repeats unchanged times.
+        """
         previous = self._observed
         if not previous and not any(query.dated for query in self._polled):
             return {}

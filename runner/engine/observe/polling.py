@@ -210,8 +210,9 @@ class Observation:
     def _update_anchors(self, t: float) -> None:
         """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
         started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
-        # Skip the pass over all nodes unless a fault has started or ended.
-        for record in self._sampler.records.values() if started or ended else ():
+        if not (started or ended):
+            return
+        for record in self._sampler.records.values():
             for chain in record.chains.values():
                 for name, event_time in started.items():
                     chain.anchor(name, event_time)
@@ -250,6 +251,8 @@ class Observation:
         """Send the next heights and changed parameters, and resend all queries if credentials have changed.
 
         Raises LinkError, NetworkError.
+
+        With ``swept``, every sample includes a reachability scan.
         """
         if self._has_auth_failure and self._entries(driver) != self._sent:
             self.begin(driver, swept=swept)
@@ -276,7 +279,11 @@ def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
 
 
 def _watched(scenario: Scenario) -> WatchedFacts:
-    """Return the facts whose blocks the scenario's expectations need read again."""
+    """Return the block-valued facts whose past blocks must be re-read to check the scenario's conditions.
+
+    ``prefixes`` are the facts whose history a predicate compares with pre-fault blocks. ``reorgs`` contains
+    ``head`` if a condition bounds a reorg or fork depth.
+    """
     conditions = [leaf for expression in expressions(scenario) for leaf in leaves(expression)]
     anchored = [
         fact for leaf in conditions if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()
@@ -289,7 +296,7 @@ def _watched(scenario: Scenario) -> WatchedFacts:
 
 
 def _with_equivalents(scenario: Scenario, facts: list[str]) -> frozenset[str]:
-    """Add the facts that give the same blocks in the unit of ``head``."""
+    """Return these block-valued facts, plus each group's equivalent of them in the unit of ``head``."""
     groups = declarations(scenario.network).values()
     return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 

@@ -133,6 +133,7 @@ def _group_queries(
         timeout_s = (
             min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None
         )
+        # The key and the node name stay empty here; ``build_queries`` fills them in for each node.
         queries.append(
             NodeQuery("", "", observer, interval_s, spec, *_height_fact(spec, observer), timeout_s)
         )
@@ -144,7 +145,8 @@ def _group_queries(
                         queries[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True
                     )
                 )
-    # A query has one request in flight, so watched facts get a second one: comparisons need the first.
+    # ``about`` marks a query by height. A query has only one request in flight, which comparisons between
+    # nodes need, so a watched fact gets an on-demand copy for re-reading blocks.
     polled = [query for query in queries if query.about is not None and not query.on_demand]
     queries += [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
     # To measure reorg depths, one query by height is copied so that several heights are read at once.

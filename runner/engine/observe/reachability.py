@@ -39,7 +39,10 @@ Pair = tuple[str, str]
 
 
 def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int) -> list[Pair]:
-    """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``."""
+    """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``.
+
+    A group is a set of nodes that a model's link rules treat alike. A small network gets all its pairs.
+    """
     if len(names) * (len(names) - 1) <= ALL_PAIRS_LIMIT:
         return [(source, target) for source in names for target in names if source != target]
     for pairs_per_link in (PAIRS_PER_LINK, 1):
@@ -52,7 +55,11 @@ def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: 
 def _choose_pairs(
     models: Iterable[NetworkModel], names: tuple[str, ...], seed: int, pairs_per_link: int
 ) -> list[Pair]:
-    """Choose random node pairs until each ordered pair of groups has ``pairs_per_link`` of them."""
+    """Choose random node pairs until each ordered pair of groups has ``pairs_per_link`` of them.
+
+    A group (block) is a set of nodes that a model's link rules treat alike. Pairs that were chosen for an
+    earlier model count too. Each pair of groups gets at most 20 tries, since it may have too few pairs.
+    """
     order = {name: index for index, name in enumerate(names)}
     pairs: dict[Pair, None] = {}
     for model in models:
@@ -87,6 +94,7 @@ def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[
     order = {node: i for i, node in enumerate(model.nodes)}
     sorted_blocks = [sorted(block, key=order.__getitem__) for block in blocks]
     indices = range(len(blocks))
+    # A group with a single node has no internal link to watch.
     block_pairs = [(i, j) for i in indices for j in indices if i != j or len(blocks[i]) > 1]
     if any(len(results.get(pair, ())) != 1 for pair in block_pairs):
         return None
@@ -122,6 +130,9 @@ class ReachabilityMonitor:
         """Configure heartbeats for all planned faults, keeping the pairs already watched.
 
         ``restart`` resends an unchanged configuration, because nodes have moved.
+
+        ``pairs`` get ordinary heartbeats, ``probes`` are (sender, receiver, port) entries with their own
+        heartbeats, and ``tolerances`` adapt the failure detection to shaped links.
         """
         self._warn_if_unverifiable(plan)
         models = [change.model for change in changes(plan)]
@@ -147,6 +158,7 @@ class ReachabilityMonitor:
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
+        # On a single host (``several`` is false), this check does not apply.
         unchecked = (
             [
                 occurrence
@@ -196,7 +208,10 @@ class ReachabilityMonitor:
         self._checked_occurrences.difference_update(occurrences)
 
     def on_heartbeat(self, event: Mapping[str, Any]) -> None:
-        """Record and journal a change in a heartbeat's state."""
+        """Record and journal a change in a heartbeat's state.
+
+        ``through`` is whether the pair's heartbeats pass, and ``since`` when that changed.
+        """
         pair = (event["pair"][0], event["pair"][1])
         self.beats[pair] = event["through"]
         self.changed_at = max(self.changed_at, event["since"])

@@ -58,6 +58,7 @@ class ReorgTracer:
             self._heights_above_tip = sorted(
                 height for height, digest in self._blocks.items() if height > tip[0] and digest != EMPTY
             )
+        # Of the blocks above a fallen tip that the node has reached again, queue the highest for a re-read.
         if reached_count := bisect_right(self._heights_above_tip, tip[0]):
             self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
             del self._heights_above_tip[:reached_count]
@@ -72,7 +73,9 @@ class ReorgTracer:
     def check(self, points: Iterable[Point], sent: float, *, rereads: bool = False) -> list[Point]:
         """Process the blocks of a response; return those that were being re-read and are unchanged.
 
-        With ``rereads``, every known block counts as being re-read.
+        ``sent`` is when the request was sent: it counts as a re-read only of blocks that were queued by then.
+        A suspect is a known block below a replaced one, which may have been replaced too. With ``rereads``,
+        every known block counts as being re-read.
         """
         confirmed = []
         for height, digest in sorted(points, reverse=True):
@@ -83,6 +86,7 @@ class ReorgTracer:
             # A replaced block moves the search further down; an unchanged one bounds the fork from below.
             if (replaced_seen_at := self._store(height, digest)) is not None:
                 if is_suspect:
+                    # The fork is below this block. Skip more suspects with the next query.
                     self._suspects, self._step = (
                         [other for other in self._suspects if other < height],
                         GALLOP * (self._step + 1),
@@ -112,8 +116,10 @@ class ReorgTracer:
         elif (height := next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)) < 0:
             return None
         # Count consecutive queries of the same height.
-        self._attempts = height, self._attempts[1] + 1 if self._attempts[0] == height else 1
-        if self._attempts[1] >= MAX_ATTEMPTS:
+        previous_height, previous_attempts = self._attempts
+        attempts = previous_attempts + 1 if previous_height == height else 1
+        self._attempts = height, attempts
+        if attempts >= MAX_ATTEMPTS:
             self._former_tips.pop(height, None)
             self._suspects = [suspect for suspect in self._suspects if suspect > height]
         return height
@@ -127,7 +133,11 @@ class ReorgTracer:
         return replaced_seen_at
 
     def _search_below(self, height: int, t: float, replaced_seen_at: float) -> None:
-        """Start searching for the fork below a replaced block, or postpone that while a search is running."""
+        """Start searching for the fork below a replaced block, or postpone that while a search is running.
+
+        The search runs over ``_suspects``: the known blocks below ``height``, highest first. ``t`` is its
+        start time, and ``replaced_seen_at`` is when the replaced block was first seen.
+        """
         if self._suspects and height > self._suspects[0]:
             # The new search would end at a block of the earlier reorg, and leave that reorg's depth open.
             self._postponed[height] = t, replaced_seen_at

@@ -122,16 +122,18 @@ class Sampler:
                     sample.setdefault("skipped", {})[name] = skipped
 
     def _add_unchained_heights(self, sample: SampleEvent) -> None:
-        """Add to the sample the heights at which block lists differ although a later block is the same."""
+        """Record heights where two block lists disagree although they share a higher block.
+
+        Hash chaining rules that out, so such hashes do not commit to their ancestors (state roots, for
+        example).
+        """
         for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
             for query in self.records[name].queries:
                 for fact, points in query.fresh.items():
-                    if (
-                        len(points) > 1
-                        and query.asked is None
-                        and (confirmed := self._unchained[fact].check(points))
-                    ):
-                        sample.setdefault("unchained", {}).setdefault(fact, []).extend(confirmed)
+                    # ``asked`` is the requested height. Without one, the response lists the recent blocks.
+                    is_block_list = len(points) > 1 and query.asked is None
+                    if is_block_list and (differences := self._unchained[fact].check(points)):
+                        sample.setdefault("unchained", {}).setdefault(fact, []).extend(differences)
 
     def restarted(self, node: str, t: float) -> None:
         """Note a restart. Both the agent and the process table may report the same one."""
@@ -139,7 +141,11 @@ class Sampler:
             self.records[node].restarted_at = self._restarts[node] = t
 
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
-        """Return the changed process start times. They also reveal restarts by a node's own supervisor."""
+        """Return the process start times that the sample reports (``born``), converted to the run clock.
+
+        A sample has only those that changed. A new start time of a known node is recorded as a restart, which
+        also reveals restarts by the node's own supervisor.
+        """
         start_times: dict[str, float | None] = {}
         for name, agent_time in (sample.get("born") or {}).items():
             started_at = start_times[name] = (
@@ -170,7 +176,8 @@ class Sampler:
             self._reach, is_new = reach, True
         is_new |= self._update_udp(event, sample, t, is_key_frame)
         if "unread_s" in sample or "problem" in (self._udp.status or ()):
-            # Earlier connections are no evidence. The judge excuses short gaps.
+            # The sockets or UDP counters are uncertain, so the graph is unknown: earlier connections are no
+            # evidence. The judge excuses short gaps.
             if is_key_frame or self._graph is not None:
                 event["graph"] = self._graph = None
         elif self._raw_sockets is not None and is_new:
@@ -191,7 +198,10 @@ class Sampler:
     def _update_udp(
         self, event: SampleEvent, sample: Mapping[str, Any], t: float, is_key_frame: bool
     ) -> bool:
-        """Update the UDP edges, journal a change of their status, and return whether they changed."""
+        """Update the UDP edges, journal a change of their status, and return whether they changed.
+
+        A pair can have an edge only while both nodes are running and can reach each other.
+        """
         udp, passes = self._udp, _reachability_test(self._reach)
         old_edges, old_status = udp.edges, udp.status
         stopped = {name for name, state in self._processes.items() if state != "running"}
@@ -211,6 +221,8 @@ def _reachability_test(reach: Mapping[str, Any] | None) -> Any:
     """Return a function that tells whether packets pass between two nodes in both directions.
 
     Without reachability data for the pair, a recent TCP ACK decides.
+
+    ``reach`` has groups of nodes (``blocks``), and the ordered pairs of group indices that are ``cut``.
     """
     if reach is None:
         return lambda a, b, ack_ms: ack_ms <= FRESH_MS

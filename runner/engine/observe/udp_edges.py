@@ -89,6 +89,8 @@ class UdpEdges:
             if t - traffic.last <= self._forget_s and usable(*pair)
         }
         problems += self._find_edges(t)
+        # Until a first edge appears, expected or brief UDP traffic leaves the graph unknown, for a limited
+        # time.
         self._had_edge = self._had_edge or bool(self.edges)
         if (
             not self._had_edge
@@ -102,7 +104,11 @@ class UdpEdges:
             self.status = {"idle_s": self._idle_s}
 
     def _uses_tcp(self, t: float, tcp_edges: Iterable[Sequence[Any]]) -> bool:
-        """Return whether to ignore UDP, because the nodes are connected by TCP and UDP is not declared."""
+        """Return whether to ignore UDP, because the nodes are connected by TCP and UDP is not declared.
+
+        Connections to helper nodes do not count. The decision becomes permanent once TCP connections have
+        lasted for ``TCP_NETWORK_S``. Until then, UDP is ignored only if it has not formed an edge yet.
+        """
         if self._declared or self._is_tcp_network:
             return self._is_tcp_network
         connected = any(self._helpers.isdisjoint(edge[:2]) for edge in tcp_edges)
@@ -111,15 +117,20 @@ class UdpEdges:
         return self._is_tcp_network or (connected and not self._had_edge)
 
     def _find_edges(self, t: float) -> list[str]:
-        """Derive the UDP connections in ``edges``, and describe a node pair whose connection is uncertain."""
+        """Add each pair with sustained, recent UDP traffic in both directions to ``edges``.
+
+        Return a message about one pair whose connection is uncertain, or an empty list if there is none.
+        """
         silent = []
         for (a, b), forward in self._traffic.items():
             backward = self._traffic.get((b, a))
+            # Skip one-way traffic, and examine each pair only once.
             if backward is None or self._order[a] > self._order[b]:
                 continue
             if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
                 # Too short for an edge. The pair is uncertain if it may have begun in a recent reading gap.
-                if max(forward.first, backward.first) <= self._resumed_at > t - SUSTAINED_S:
+                both_began_at = max(forward.first, backward.first)
+                if both_began_at <= self._resumed_at and self._resumed_at > t - SUSTAINED_S:
                     return [f"the UDP traffic between {a} and {b} began while it was not observed"]
             elif t - min(forward.last, backward.last) <= self._idle_s:
                 self.edges.add((a, b))

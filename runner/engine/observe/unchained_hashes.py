@@ -54,6 +54,7 @@ class UnchainedHashes:
         span = block_list.top - points[0][0] + 1
         for height, digest in block_list.hashes.items():
             at_height = self._heights.get(height) or self._heights.setdefault(height, _Height())
+            # For each hash at this height, keep the list that reaches highest.
             if at_height.lists.get(digest, block_list).top <= block_list.top:
                 at_height.lists[digest] = block_list
             if len(at_height.lists) > 1 and span > at_height.span:
@@ -61,6 +62,7 @@ class UnchainedHashes:
                 if any(block_list.shares_block_above(other, height) for other in rivals):
                     at_height.span = span
                     differences.append([height, span])
+        # Bound the memory by dropping the heights that were recorded first.
         while len(self._heights) > max(HEIGHTS_KEPT, 2 * len(points)):
             del self._heights[next(iter(self._heights))]
         return differences

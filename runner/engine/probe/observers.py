@@ -56,6 +56,7 @@ class ObserverProbe:
     def _height(self, query: NodeQuery, blocks_back: int) -> int:
         """Return the height ``blocks_back`` below the node's tip; without a tip, count up from 1."""
         facts = self._sampled.get(query.node, {})
+        # ``about`` names the fact that the query reads by height. Its value is the tip: [height, hash].
         block = facts.get(query.about or "")
         tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
         return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
@@ -134,7 +135,10 @@ class ObserverProbe:
         }
 
     def _unpolled(self, query: NodeQuery) -> Exchange:
-        """Report the sampled values of facts that come from the log or from other facts."""
+        """Report the sampled values of facts that come from the log or from other facts.
+
+        Such a query sends no request, so its result is taken from the run's latest sample.
+        """
         sampled_facts, log = self._sampled.get(query.node, {}), query.ask.log
         missing = {
             name: MissingFact("no log line has matched" if log else f"'{path}' has no value")

@@ -68,6 +68,7 @@ def probe(
     problems += [] if allow_exec else map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
     started_groups = (group for group in groups if not group.waits)
+    # By default, probe the first nodes of each group that starts with the network.
     chosen = list(dict.fromkeys(nodes)) or [
         name for group in started_groups for name in group.members[:NODES_PER_GROUP]
     ]

@@ -64,6 +64,7 @@ class WorkloadProbe:
     def exchanges(self, nodes: Sequence[str]) -> Iterator[Exchange]:
         """Yield the result of each step. The workload's targets are narrowed to ``nodes`` where possible."""
         load, select = self._load, self._client.live.loads.select_nodes
+        # ``to`` selects the nodes for writes, ``at`` those for ``find``, ``read_at`` those for ``read``.
         senders, finders, readers = (
             [node for node in selected if node in nodes] or selected[:1]
             for selected in map(select, (load.to, load.at, load.read_at or load.at))
@@ -111,7 +112,11 @@ class WorkloadProbe:
                 )
 
     def _write(self, senders: Sequence[str]) -> tuple[int | None, list[Exchange]]:
-        """Return the number of an acknowledged write. Followers and starting nodes may refuse, so retry."""
+        """Try the senders in turn until one acknowledges a write; return that write's number and exchange.
+
+        Followers and starting nodes may refuse, so there are several rounds. If all fail, return None and
+        each sender's last failure.
+        """
         numbers, failures = count(), {}
         for _ in range(_SEND_ROUNDS):
             for node, number in zip(senders, numbers, strict=False):
@@ -146,6 +151,7 @@ class WorkloadProbe:
         kind, reason = self._find_with_generator(
             number, self._within_s, walks=[{**request, "from": self._first_height}]
         )
+        # If blocks are read by hash, the first request is the one that looks up the hash of a height.
         first_request = {**request, "post": request["hash"]} if "hash" in request else request
         first_request = at_height(
             first_request, f"{self._first_height:x}" if HEX in str(first_request) else self._first_height
@@ -175,6 +181,7 @@ class WorkloadProbe:
             field_name: map_strings(template, fill) if field_name in _TEMPLATED else template
             for field_name, template in request.items()
         }
+        # In a JSON body, ``$number`` on its own becomes a number instead of a text.
         if "post" in query:
             query["post"] = map_strings(
                 query["post"], lambda text: number if text == "$number" else fill(text)
@@ -220,6 +227,7 @@ class WorkloadProbe:
         with self._generator(walks=walks):
             fields = {"load": self._prefix, "of": {"0": str(number)}, "within": within_s, "streams": lookups}
             [result] = self._client.request("seek", 2 * within_s, **fields)["nodes"].values()
+        # Events list the writes that were found in ``of``, and those with another value in ``wrong``.
         if any(event.get("wrong") for event in self._events):
             return REFUSED, "it has another value"
         if any(event.get("of") for event in self._events):

@@ -34,7 +34,10 @@ class Estimate:
 
 
 def estimate(plan: Plan) -> Estimate:
-    """Schedule every open step whose targets do not depend on observations, earliest first."""
+    """Schedule every open step whose targets do not depend on observations, earliest first.
+
+    The result also has the assumptions behind these times, and the steps that the planner rejects at them.
+    """
     estimated, tried = worst_case_plan(plan), set(plan.next_draws)
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
@@ -61,7 +64,11 @@ def estimate(plan: Plan) -> Estimate:
 
 
 def _start_s(plan: Plan, name: str) -> float | None:
-    """Return an open step's assumed start; None while it depends on another open step."""
+    """Return an open step's assumed start; None while it depends on another open step.
+
+    A step with ``after_recovery`` is assumed to wait for the end of the steps listed before it, and then for
+    the longest ``within`` of the ``after: faults`` expectations.
+    """
     opens_s = planner.opens_at(plan, name, genesis_s=0.0)
     if opens_s is None or not plan.steps[name].after_recovery:
         return None if opens_s is None else max(opens_s, 0.0)
@@ -79,14 +86,11 @@ def _start_s(plan: Plan, name: str) -> float | None:
         if (expectation.phase, expectation.of) == ("after", "faults")
     )
     units = plan.scenario.network.units
-    return max(
-        opens_s,
-        ended_s
-        + max(
-            (times.seconds(expectation.within, units) for expectation in recoveries if expectation.within),
-            default=0.0,
-        ),
+    longest_recovery_s = max(
+        (times.seconds(expectation.within, units) for expectation in recoveries if expectation.within),
+        default=0.0,
     )
+    return max(opens_s, ended_s + longest_recovery_s)
 
 
 def _assumptions(plan: Plan, name: str) -> list[str]:

@@ -87,6 +87,7 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
                 yield from _wrapped(
                     f"at its estimated time, the run would stop: {rejection}", "      ", width
                 )
+        # Modifiers get their own line if several occurrences share them; otherwise they follow the times.
         if modifiers and len(occurrences) > 1:
             yield from _wrapped("; ".join(modifiers), "      ", width)
         redrawn = step.repeat is not None and step.repeat.redraw
@@ -225,6 +226,7 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
     if not occurrence.fault.momentary or occurrence.fault.beside:
         for column in range(scale.column(occurrence.start_s), scale.column(end)):
             bar[column] = "·"
+    # The number of the fault's nodes or links; 0 if every span covers all of them.
     unit_count = (
         len(occurrence.fault.units(occurrence.chosen))
         if any(span.units is not None for span in occurrence.spans)
@@ -327,6 +329,7 @@ def _merge_phases(planned: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple
 
 
 def _display_key(phase: PlannedPhase, conditions: list[str]) -> tuple[object, ...]:
+    """Return the values that decide whether two phases look the same in the table."""
     return phase.active, phase.components, phase.votes, conditions
 
 

@@ -52,6 +52,7 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
     }
     acyclic: set[str] = set()
     for step in plan.scenario.timeline:
+        # Follow the chain of steps that this one waits for. ``path`` is an ordered set of those visited.
         path, name = {step.name: None}, waits_for.get(step.name)
         while name is not None and name not in path and name not in acyclic:
             path[name] = None
@@ -64,6 +65,7 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
                 step.line,
             )
         else:
+            # If the chain leads into a cycle of other steps, only this step is known to be outside it.
             acyclic.update([step.name] if name in path else path)
 
 
@@ -235,6 +237,7 @@ def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     else:
         unit_sets = list(active_units(occurrence.spans, at).values())
     nodes: set[str] = set()
+    # A span that covers the whole fault (None) or consists of links disrupts all of the fault's nodes.
     for span_units in unit_sets:
         has_links = span_units is not None and any(isinstance(unit, tuple) for unit in span_units)
         nodes.update(node for node in disrupted if span_units is None or has_links or node in span_units)

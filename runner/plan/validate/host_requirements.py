@@ -111,6 +111,8 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
     """Map each node whose disk a step fills, throttles or powers off to whether it needs a block device.
 
     An open step may target any node.
+
+    Only filling a disk works without a block device.
     """
     disks: dict[str, bool] = {}
     for step in plan.scenario.timeline:
@@ -201,6 +203,7 @@ def _missing_reason(requirement: str, capabilities: Mapping[str, Any]) -> str:
     if requirement == "clock" and machine not in CLOCK_MACHINES:
         problem = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
         return f"{problem}: remove the step, or run on a supported architecture"
+    # ``spec.by`` lists alternative sets of capabilities. One set with nothing missing is enough.
     missing = [
         [capability for capability in names if capabilities.get(capability, spec.assumed) is not True]
         for names in spec.by

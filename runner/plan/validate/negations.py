@@ -12,9 +12,14 @@ GRAPH_FACTS = frozenset({"components", "diameter", "edge_connectivity"})
 
 
 def negation_warnings(plan: Plan) -> Iterator[str]:
-    """Warn about each negated condition that leaves its ``share`` at the default, and has several targets."""
+    """Warn about ``not`` around a per-node condition, which means "not all nodes" rather than "no node".
+
+    There is no warning if the condition sets ``share`` itself, or has only one target.
+    """
     nodes = {node.name for node in plan.nodes}
-    for expectation in plan.scenario.expect if len(nodes) > 1 else ():
+    if len(nodes) <= 1:
+        return
+    for expectation in plan.scenario.expect:
         for leaf in _negated(expectation.that):
             subject = leaf if isinstance(leaf, Is) else leaf.predicate
             selectors: tuple[str, ...] = vars(subject).get("of") or ()

@@ -13,7 +13,10 @@ Activate = Callable[[Plan, str, float], Plan]
 
 
 def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
-    """Warn about each step whose sides are joined only through helpers, which predictions leave out."""
+    """Warn about each partition whose sides stay connected through helper nodes.
+
+    The predicted network state leaves helpers out, so it would not show this.
+    """
     if not any(node.helper for node in plan.nodes):
         return
     warned = set()

@@ -13,7 +13,9 @@ from runner.plan.model import Plan, PlannedOccurrence, PlanProblem
 def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
     """Report faults that stop nodes which cannot be restarted, with node names and a remedy."""
     unrestartable = {node.name for node in plan.nodes if not node.comes_back}
-    for occurrence in plan.occurrences if unrestartable else ():
+    if not unrestartable:
+        return
+    for occurrence in plan.occurrences:
         down = sorted(
             unrestartable
             & {name for span in occurrence.spans for name in _down(plan, occurrence, span.start_s)}

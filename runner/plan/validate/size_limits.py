@@ -42,5 +42,6 @@ def _flaps(step: Step, units: Mapping[str, float]) -> int:
     if step.flap is not None and step.lasting is not None and step.lasting != "rest":
         with suppress(times.TimeError, Undecided, ZeroDivisionError):  # the planner reports invalid times
             cycles = times.seconds(step.lasting, units) / times.seconds(step.flap.every, units)
+            # The cap keeps an infinite ratio finite, and rounding keeps float error from adding a cycle.
             return math.ceil(round(min(1e18, cycles), 6))
     return 1

@@ -37,7 +37,11 @@ def _missing_expectations(plan: Plan) -> Iterator[str]:
 
 
 def _last_window_end(plan: Plan, expectation: Expectation) -> float:
-    """Return when an expectation's last window closes. It cannot cover faults that start later."""
+    """Return when an expectation's last window closes. It cannot cover faults that start later.
+
+    The result is infinite if the expectation may cover any fault, and -inf if it covers none.
+    ``expectation.of`` is the step that it refers to, or ``faults`` for all steps.
+    """
     if expectation.phase == "always" or expectation.of == "faults":
         return -math.inf if expectation.phase == "before" else math.inf
     if expectation.of in plan.open_steps:

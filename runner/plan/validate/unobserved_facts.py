@@ -81,7 +81,11 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
 
 
 def _valueless_facts(network: Network) -> Iterator[str]:
-    """Warn about facts whose JSON path or derivation can never yield a value."""
+    """Warn about facts whose JSON path or derivation can never yield a value.
+
+    A derived fact may use the facts of direct queries and of earlier derivations. That is not checked for a
+    definition with ``each``, which is evaluated per item.
+    """
     for group in network.groups:
         queries = queries_of(network, group)
         available = facts_of(query for query in queries if not query.is_derived)
@@ -130,7 +134,7 @@ def _leaves(expression: That) -> Iterator[Is | Named]:
 
 
 def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
-    """Return why a condition cannot be evaluated, or an empty string if no reason is known."""
+    """Return a message if the nodes are not queried for a fact that a condition needs, or else ""."""
     subject: Any = condition if isinstance(condition, Is) else condition.predicate
     fact = condition.bound.fact if isinstance(condition, Is) else getattr(subject, "fact", None)
     if not isinstance(fact, str):
@@ -144,8 +148,9 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
-    # Some group must report the fact, and every group if the condition is about all nodes. Helpers need not,
-    # nor clients if another client reports it.
+    # Check the condition's fact, and the fact in its ``per`` if it has one. Some group must report it, and
+    # every group if the condition is about all nodes. Helpers need not, nor a participant's clients if
+    # another client reports it.
     for name in (fact, getattr(subject, "per", None)):
         is_reported_by_client = any(group.is_client and group.reports(str(name)) for group in groups)
         required_groups = (
@@ -177,6 +182,7 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
         return ""
     proposers = None
     if plan.participants.declared:
+        # Count the participants that can propose blocks: those with a node that provides the ``parent`` fact.
         beacons = Layers(plan.nodes, declarations(network)).providers("parent")
         proposers = plan.participants.count(
             node.name for node in plan.nodes if node.name in beacons and not node.helper
@@ -185,7 +191,11 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
 
 
 def _window_s(expectation: Expectation, plan: Plan) -> float:
-    """Return the usual length of a window on a chain with slots; infinite if it is not known."""
+    """Estimate the length of an expectation's window in seconds; infinite if it is not known.
+
+    An ``after`` window lasts ``within`` plus ``hold``, whose default is estimated from the slot time. A
+    ``during`` window is taken to last as long as the step's longest occurrence.
+    """
     units = plan.scenario.network.units
     if expectation.phase == "after" and expectation.within:
         usual_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))

@@ -109,6 +109,7 @@ def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
         targets = {
             target for target in occurrence.chosen.targets if span.units is None or target in span.units
         }
+        # A ``start`` step needs a target that has not been started yet; any other fault needs a running one.
         if "started" in occurrence.fault.claims():
             if targets & waiting:
                 return ""
@@ -171,6 +172,7 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
         )
     if not occurrence.spans:
         return ""
+    # The fault never makes a difference. Report the most specific reason.
     if is_masked_by_cuts:
         return "other faults cut its links for its whole duration"
     if not is_no_op_alone:
@@ -201,6 +203,7 @@ def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
             for node, condition in model.on_nodes(kind).items()
             if condition and (node in all_nodes or kind is Version)
         }
+    # ``felt_blocks`` gives all link conditions between groups of nodes, and ``cut_blocks`` only the cuts.
     blocks, conditions = model.felt_blocks() if shaped else model.cut_blocks()
     yield (blocks, conditions) if conditions else None
 
@@ -293,8 +296,11 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
 def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about cuts of only some layers if the network does not name the layer that carries the votes."""
     participants = plan.participants
-    for phase in predicted if participants.declared and not participants.consensus else ():
+    if not participants.declared or participants.consensus:
+        return
+    for phase in predicted:
         running = [node for node in phase.model.nodes if any(node in part for part in phase.components)]
+        # The prediction is in doubt if a lenient reading of the cut gives fewer components.
         if len(voting.components(participants, phase.model, running, lenient=True)) < len(phase.components):
             yield (
                 f"{', '.join(phase.active)}: only some layers are cut, so the predicted quorum may be wrong: "
@@ -347,7 +353,11 @@ def _leaves(expression: That) -> Iterator[Is | Named]:
 def _contradicts(
     plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: PlannedOccurrence | None
 ) -> str:
-    """Return why a predicate cannot hold in a phase, or an empty string if it may hold."""
+    """Return why a predicate cannot hold in a phase, or an empty string if it may hold.
+
+    Three cases are detected: a bound on the number of components, a predicate that needs a quorum which its
+    targets cannot reach, and ``connected`` across a partition. The last two must apply to all targets.
+    """
     if isinstance(leaf, Is):
         return _component_mismatch(leaf, phase)
     predicate = leaf.predicate
@@ -401,7 +411,10 @@ def _describe_interval(phase: PlannedPhase) -> str:
 def _running_targets(
     plan: Plan, predicate: object, phase: PlannedPhase, occurrence: PlannedOccurrence | None
 ) -> tuple[str, ...]:
-    """Return the predicate's targets (by default all nodes) that should be running in a phase."""
+    """Return the predicate's targets (by default all nodes) that should be running in a phase.
+
+    The result is empty if the targets cannot be determined before the run.
+    """
     running = set(phase.model.running())
     if not isinstance(predicate, Targets):
         return tuple(node for node in phase.model.nodes if node in running)

@@ -15,6 +15,7 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     if keys.starts_nodes or network.replaces_nodes:
         return
     unknown = {name for group in network.groups if group.data is None for name in group.members}
+    # Suggest ``data`` only if the driver accepts that key in a node group.
     supports_data = keys.groups is None or "data" not in keys.groups.refused
     remedy = "set 'data' in the node group, or set 'wipe: false'" if supports_data else "set 'wipe: false'"
     for occurrence in plan.occurrences:
