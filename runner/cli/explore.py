@@ -44,7 +44,8 @@ def explore(
         typer.Option(
             "--budget",
             metavar="N|DURATION",
-            help="Number of schedules to try, or a time limit. Shrinking and confirmation may exceed it.",
+            help="Number of schedules to try, or a time limit. The last trial, shrinking and confirmation "
+            "may exceed it.",
         ),
     ] = "40",
     faults: Annotated[

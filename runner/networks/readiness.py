@@ -146,10 +146,18 @@ def _raise_if_exited(driver: Driver, names: list[str], absent_since: dict[str, f
         if members.get(name):
             absent_since.pop(name, None)
         elif time.monotonic() - absent_since.setdefault(name, time.monotonic()) > ABSENT_S:
-            last_line = _logs(driver, [name], "", {}).get(name, {}).get("last")
-            detail = f": {last_line}" if last_line else ""
+            error_line = _error_line(driver, name)
+            detail = f": {error_line}" if error_line else ""
             text = f"{name} ended before it was ready{detail}{_log_hint(driver, name)}"
             raise NetworkError(text).caused_by("node_exited")
+
+
+def _error_line(driver: Driver, name: str) -> str:
+    """Return the fatal error in a node's log or, if there is none, its last line."""
+    if (log := driver.log_of(name)) is None:
+        return ""
+    reply = driver.link.request("crash_line", eye=True, within_s=READ_WITHIN_S, node=name, file=str(log))
+    return str(reply["text"] or _logs(driver, [name], "", {}).get(name, {}).get("last") or "")
 
 
 def _log_hint(driver: Driver, name: str) -> str:

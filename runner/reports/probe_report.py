@@ -26,7 +26,9 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
         lines.append(paint(clean(f"{first[0].node}: {first[0].role}"), "bold"))
         lines += [line for exchange in first for line in _lines(exchange, paint, full=full)]
         if others:
-            lines.append(f"  likewise: {format_names(section[0].node for section in others)}")
+            differing = ", ".join(_differing_facts(first, others))
+            note = f" (with other values of {differing}; see --full)" if differing else ""
+            lines.append(clean(f"  likewise: {format_names(section[0].node for section in others)}{note}"))
         lines.append("")
     failed = sum(not exchange.ok for exchange in exchanges)
     total = f"{count(len(exchanges), 'request')} to {count(len({item.node for item in exchanges}), 'node')}"
@@ -34,6 +36,19 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
         paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
     )
     return "\n".join([*lines, result_line])
+
+
+def _differing_facts(shown: Sequence[Exchange], others: Sequence[Sequence[Exchange]]) -> list[str]:
+    """Return the facts for which another node reported a different value than the node that is shown."""
+    return sorted(
+        {
+            name
+            for section in others
+            for shown_exchange, exchange in zip(shown, section, strict=True)
+            for name, value in exchange.facts.items()
+            if value != shown_exchange.facts[name]
+        }
+    )
 
 
 def _lines(exchange: Exchange, paint: Paint, *, full: bool) -> Iterator[str]:

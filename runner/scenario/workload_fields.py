@@ -120,7 +120,11 @@ class RequestFields(Values):
     ``--allow-exec``.
     """
     ok: SuccessConditionField | None = None
-    """Condition that a successful response must meet. The JSON path starts at the response's root."""
+    """Condition that a successful response must meet. The JSON path starts at the response's root.
+
+    For a plain-text response, compare the whole body: ``. == 'done'``. After any other text, the outcome is
+    unknown.
+    """
     errors: list[Annotated[str, Field(pattern=r"^\S+$")]] | None = None
     """JSON paths at which a non-zero value marks the response as an error."""
     ports: dict[str, PortField] | None = None

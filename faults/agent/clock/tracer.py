@@ -252,7 +252,8 @@ class TracerService:
                 retries, total_retries = retries - 1, total_retries - 1
                 time.sleep(_RETRY_DELAY_S)
                 self.pump()
-                row = self._measure(pid, skew)
+                # The scan cannot recognise an observer's command while it is being executed.
+                row = None if _is_auxiliary(pid) else self._measure(pid, skew)
             if row:
                 rows.append(row)
         return rows

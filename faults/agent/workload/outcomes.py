@@ -122,6 +122,7 @@ class ResponseCondition:
         if op not in _OPS:
             raise Refused(f"'ok' needs an 'op', one of {' '.join(_OPS)}, not {op!r:.50}")
         self._json_path, self._op, self._value = tuple(json_path), str(op), _as_number(described.get("value"))
+        self.is_exact_body = not json_path and op == "=="
         self.is_about_errors = json_path[:1] in (["error"], ["errors"])
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
@@ -166,7 +167,7 @@ class ResponseClassifier:
                 document = json.loads(body)
             except (ValueError, RecursionError):
                 if succeeded and (self._needs_json or self._rpc):
-                    return UNKNOWN, "the response is not JSON"
+                    return self._judge_text(body, fill)
         body_may_hold_error = succeeded or self._rpc or (self._is_lookup and status in (400, 422, 500))
         if (
             body_may_hold_error
@@ -189,6 +190,16 @@ class ResponseClassifier:
             reason := self._success_condition.mismatch(document, fill)
         ):
             return REFUSED, reason
+        return DONE if self._value is None else self._value.compare(body, fill)
+
+    def _judge_text(self, body: bytes, fill: Fill) -> Outcome:
+        """Classify a 2xx response that is not JSON. Only a condition that gives its exact text accepts it."""
+        condition = self._success_condition
+        if condition is None or not condition.is_exact_body or self._errors or self._rpc:
+            return UNKNOWN, "the response is not JSON"
+        if reason := condition.mismatch(body.decode(errors="replace").strip(), fill):
+            # Any other text may be an error that leaves the outcome open, such as a timeout.
+            return UNKNOWN, reason
         return DONE if self._value is None else self._value.compare(body, fill)
 
     def _failure_in_body(self, document: Mapping[str, Any], succeeded: bool) -> Outcome | None:

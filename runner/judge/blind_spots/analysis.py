@@ -114,6 +114,12 @@ class Analysis:
         self._lasting = lasting_nodes(self._index)
         self._stall_s = stall_time_s(scenario, self._index, events)
         self._replays = Replays(scenario, events, budget)
+        self._has_height = any(
+            "height" in (entry.get("facts") or {})
+            for event in events
+            if event["event"] == "sample"
+            for entry in (event.get("nodes") or {}).values()
+        )
         self._block_facts = {
             fact
             for event in events
@@ -140,7 +146,10 @@ class Analysis:
             )
         else:
             remedy = remedies.for_unobserved(
-                defect, self._index, has_chain=not attempts and bool(self._block_facts)
+                defect,
+                self._index,
+                has_chain=not attempts and bool(self._block_facts),
+                has_height=not attempts and self._has_height,
             )
             blind_spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
         # Per period, the nodes at which the defect is not caught: None for no node, and empty for all.

@@ -43,12 +43,14 @@ class Check(NamedTuple):
         return Named(catalogue()[self.predicate].model_validate(fields), str(self))
 
 
-def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool) -> str:
+def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool, has_height: bool = False) -> str:
     """Return the remedy for a defect that would not show in the journal."""
     if defect == "lost_write" and any(load.readers for load in index.loads.values()):
         return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
     if defect in ("fork", "rollback") and has_chain:
         return "let the chain grow during the run"
+    if defect == "rollback" and has_height:
+        return "make 'height' rise during the run, for example with a 'workload'"
     return _TO_OBSERVE.get(defect, "let the nodes run for longer")
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from faults.agent.clock import Keeper, Refusal
 from faults.agent.clock.skew_parameters import Line
+from faults.agent.clock.tracer import TracerService
 from faults.agent.clock.vdso_patch import Target, patch_plan
 from tests.builders.clock_lab import (
     HOUR,
@@ -110,6 +111,16 @@ def test_an_observers_command_is_excluded_from_the_nodes_clock_skew(
     auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     assert clock_tracer.set("a", auxiliary.inode, {"offset_ns": HOUR})["pids"] == []
     assert_all_clocks(auxiliary.ask(), Line())
+
+
+def test_an_observers_command_that_the_scan_mistook_for_the_node_is_not_reported(folder: Path, run) -> None:
+    node, auxiliary = run(compiled(folder, "shows")), run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
+    service = TracerService()
+    try:
+        rows = service._measure_with_retry([auxiliary.pid, node.pid], Line(offset_ns=HOUR))
+    finally:
+        service.end()
+    assert [row["pid"] for row in rows] == [node.pid]
 
 
 def test_skew_applies_to_a_musl_program(folder: Path, clock_tracer: Keeper, run) -> None:

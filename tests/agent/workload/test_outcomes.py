@@ -102,3 +102,18 @@ def test_read_after_write_checks_rotate_through_all_pairs_of_writer_and_reader(c
         for writer in range(count):
             reads.ask((writer, number), str(writer), 1)
     assert sorted(pairs) == [(a, b) for a in range(count) for b in range(count) if a != b]
+
+
+@pytest.mark.parametrize("finding", [False, True])
+@pytest.mark.parametrize(
+    ("path", "op", "body", "outcome"),
+    [
+        ([], "==", b"done\n", "acked"),
+        ([], "==", b"Error: no leader", "unknown"),
+        ([], "!=", b"Error: no leader", "unknown"),
+        (["state"], "==", b"done", "unknown"),
+    ],
+)
+def test_plain_text_succeeds_only_if_it_equals_the_expected_body(path, op, body, outcome, finding):
+    classifier = ResponseClassifier({"ok": {"place": path, "op": op, "value": "done"}}, finding)
+    assert classifier.judge(200, body)[0] == outcome

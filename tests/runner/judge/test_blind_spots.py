@@ -82,6 +82,12 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
+def test_a_height_that_never_rises_is_not_reported_as_unmapped():
+    verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
+    [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
+    assert rollback.remedy.startswith("make 'height' rise")
+
+
 def test_blind_spot_analysis_leaves_the_rest_of_the_verdict_unchanged(first):
     plain = judge(scenario(AFTER_SPLIT, AFTER_CRASH, SAFETY), journal().events())
     assert replace(first, blind_spot_analysis="", blind_spots=(), would_have_caught=()) == plain
