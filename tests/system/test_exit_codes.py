@@ -41,7 +41,7 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
     [
         (program("/nowhere/to-be-found"), "", ["s1", "/nowhere/to-be-found"]),
         (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["s1", "my keys", ".log"]),
-        (program("sh, -c, 'echo FATAL locked; echo usage; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["FATAL locked"]),
+        (program("sh, -c, 'echo FATAL locked; echo usage; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["ready: FATAL locked"]),
         (program("true"), "node_exited", ["s1 exited unexpectedly", "ended by itself before the steady state", ".log"]),
         (program("sleep, 60", ", ready: {port: 99, within: 1s}"), "node_not_ready", ["s1", "1s", "99", ".log"]),
         (program("sleep, 60", ", ready: {log: ready, within: 1s}"), "node_not_ready", ["s1", "ready", ".log"]),
