@@ -40,13 +40,15 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     """Discard the volume's unsynced changes and return the fields of a ``storage`` event. Raises OSError.
 
     Two canary files verify the power loss: one that was synced earlier must survive, and one that is written
-    now without a sync must be lost.
+    now without a sync must be lost. On a full disk, the second is an empty file, which needs no block.
     """
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
     _unmount(volume.folder)  # uncovers the root; fails harmlessly if the data is still in use
     try:
-        has_canary = _write_canary(unsynced)
+        # A failed write may commit the journal, so the empty canary is a new file.
+        is_full = not _write_canary(unsynced, CANARY_TEXT)
+        has_empty_canary = is_full and _write_canary(f"{unsynced}-empty", b"")
         _shut_down(volume)
     except OSError:
         volume.mount_data()  # otherwise the node would restart in the volume's root, without its data
@@ -57,20 +59,21 @@ def cut_power(volume: Volume) -> dict[str, Any]:
         _survived(os.path.join(volume.folder, SYNCED_CANARY)),
         _survived(unsynced),
     )
+    is_empty_canary_lost = has_empty_canary and not os.path.exists(f"{unsynced}-empty")
     volume.mount_data()
     _remove_ballast(volume.folder)
-    if not has_canary:
+    if is_full and not is_empty_canary_lost:  # a periodic journal commit saves an empty file
         return {"verified": None, "why": "the disk was too full for the unsynced canary"}
     fate = {True: "survived", False: "was lost"}
     summary = f"the synced canary {fate[synced_survived]} and the unsynced canary {fate[unsynced_survived]}"
     return {"verified": synced_survived and not unsynced_survived, "why": summary}
 
 
-def _write_canary(path: str) -> bool:
+def _write_canary(path: str, content: bytes) -> bool:
     """Write an unsynced file, and return whether the disk had room for it. Raises OSError."""
     try:
         with open(path, "wb", buffering=0) as canary:
-            canary.write(CANARY_TEXT)
+            canary.write(content)
     except OSError as problem:
         if problem.errno != errno.ENOSPC:
             raise

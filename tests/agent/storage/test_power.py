@@ -82,13 +82,13 @@ def test_a_power_loss_does_not_undo_the_end_of_a_full_disk(agent, tmp_path):
     assert "ballast" not in line(log, 3)
 
 
-def test_a_node_keeps_its_data_after_a_power_loss_on_a_full_disk(agent, tmp_path):
+def test_a_power_loss_on_a_full_disk_is_verified_and_keeps_the_synced_data(agent, tmp_path):
     log = start(agent, tmp_path, WRITER.replace("time.sleep(1000)", SYNC_WHEN_FULL))
     full = {"limits": {"a": {"disk_full": True}}}
     agent.change(1, full)
     assert line(log, 2) == "synced"
     agent.change(2, {**full, **OFF})
-    assert agent.event("storage")["verified"] is not False
+    assert agent.event("storage")["verified"] is True
     agent.change(3)
     assert "'key': 'k'" in line(log, 3)
 
