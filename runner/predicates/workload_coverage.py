@@ -84,19 +84,16 @@ def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
 
 
 def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
-    """Require the final read-back, from every node that should be running or from at least one.
-
-    ``load.walks`` means that 'find' reads blocks, and ``load.audits`` is false for an old journal that read
-    them only once.
-    """
+    """Require the final read-back, from every node that should be running or from at least one."""
     unread = missing(load).unread
     required = len(load.running_readers)
-    gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
     if unread:
         reader, reason = next(iter(unread.items()))
         remedy = f"increase 'find.within', or leave {reader} out of 'find.at' if it cannot serve 'find'"
         gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
-    nodes = Coverage("nodes", required - len(unread), required, None if every_node else 1, gap)
+    else:  # reported only if no node is required
+        gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
+    nodes = Coverage("nodes", required - len(unread), required, minimum=None if every_node else 1, gap=gap)
     if not every_node:
         return extended(evidence, coverage=[nodes])
     gaps = [gap] if unread or not required else []
@@ -104,7 +101,9 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         if unrecorded := stream.outcomes.count(UNRECORDED, 0, stream.sent):
             text = f"the responses of {stream.node} to {unrecorded} requests were not recorded"
             gaps.append(Gap(text, CHECK_AGENT))
-    if load.walks and not load.audits:
+    # An old journal read each block only once, so a later wipe or reorganization went unseen.
+    reads_blocks, rereads_at_the_end = load.walks, load.audits
+    if reads_blocks and not rereads_at_the_end:
         gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]
     return extended(evidence, coverage=[nodes], gaps=gaps)
 

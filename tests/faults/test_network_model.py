@@ -56,7 +56,7 @@ def test_components_match_the_strongly_connected_components_of_the_node_graph(cu
 
 
 @given(rules)
-def test_components_agree_with_the_graph_of_blocks(cuts):
+def test_components_are_the_sets_of_mutually_reachable_nodes(cuts):
     model = with_cuts(cuts)
     graph = model.reach()
     inner = {i for i in graph if graph.has_edge(i, i) or len(graph.nodes[i]["members"]) == 1}

@@ -76,9 +76,7 @@ def lookup_of(respond):
         (("unknown", "error 7: no leader"), ("unknown", "error 7: no leader"), (False, None), "unknown"),
     ],
 )
-def test_lookup_self_test_tries_a_written_and_an_unsent_key_and_learns_the_not_found_error(
-    written, other, results, afterwards
-):
+def test_lookup_self_test_learns_how_a_node_reports_a_missing_key(written, other, results, afterwards):
     lookup = lookup_of(lambda node, key: written if key == (0, 0) else (other[0], other[1].format(key[1])))
     reports, outcomes = [], []
     control = Control(lookup, {"node": "n1"}, "st0", 5.0, reports.append)

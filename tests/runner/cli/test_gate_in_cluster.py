@@ -200,7 +200,7 @@ def test_unresponsive_pod_times_out(run, monkeypatch):
     assert "stopped responding" in scheduler.results[0].reasons[0]
 
 
-def test_disconnected_trial_heals_before_the_next_one_starts_in_its_pod(tmp_path, monkeypatch):
+def test_trial_that_lost_its_gate_heals_before_the_next_one_starts_in_its_pod(tmp_path, monkeypatch):
     monkeypatch.setattr(Job, "folder", tmp_path)
     pod = Job(None, "", "", 0)
     first = pod.speak(["trial"])

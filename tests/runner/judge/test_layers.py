@@ -291,7 +291,7 @@ def test_the_final_audit_reads_each_layer_at_its_own_tip():
 
 
 @pytest.mark.parametrize("that", ["synced", "slashed == 0"])
-def test_check_does_not_warn_if_a_partner_client_reports_the_fact(that):
+def test_check_does_not_warn_if_another_client_of_the_participant_reports_the_fact(that):
     devnet = Devnet(until=6.0)
     devnet.judged({"always": that})
     assert list(unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))) == []

@@ -110,7 +110,7 @@ def test_fixed_node_ports_are_dropped():
     assert service["spec"]["ports"] == [{"port": 80}]
 
 
-def test_rendering_changes_only_known_variables_and_namespace_references_in_strings():
+def test_rendering_a_manifest_replaces_only_known_variables_and_namespace_references():
     data = "data: {day: 2024-01-01, time: 12:30, run: 'echo ${HOME} ${TAG} db.prod.svc prod'}"
     (parsed,) = objects.parse(objects.substitute(yaml.safe_dump(one("ConfigMap")) + data, {"TAG": "1"}), "")
     expected = {"day": "2024-01-01", "time": "12:30", "run": "echo ${HOME} 1 db.new.svc prod"}

@@ -65,7 +65,7 @@ def test_comparisons_are_unknown_with_only_one_running_node(check):
 
 
 @pytest.mark.parametrize("ahead", [0, 5])
-def test_even_fork_violates_agree_for_both_halves(ahead):
+def test_both_halves_of_an_evenly_forked_chain_violate_agree(ahead):
     finding = result(forked("n2", "n3", ahead=ahead), {"agree": "head"}, count=4)
     assert failing(finding) == names(4)
     assert [cause.kind for cause in finding.causes] == ["fork"]
