@@ -48,7 +48,7 @@ class Request:
 
     def scheduled_time(self) -> float:
         """Return the scheduled time in monotonic seconds (0: immediately). Raises Refused."""
-        return self.number("at", 0.0, 0.0, monotonic() + MAX_AHEAD_S)
+        return self.number("at", default=0.0, least=0.0, most=monotonic() + MAX_AHEAD_S)
 
     def seconds(self, name: str, default: float, *, most: float = 3600) -> float:
         """Return a duration field in seconds. Raises Refused."""

@@ -97,12 +97,13 @@ class MonitorLoop:
         timers, handlers, poll = self._timers, self._handlers, self._epoll.poll
         while self._alive:
             now = monotonic()
+            # ``timers`` is a heap of (due time, insertion order, timer). A cancelled timer has no ``call``.
             while timers and timers[0][0] <= now:
                 call = heapq.heappop(timers)[2].call
                 if call is not None:
                     call()
             timeout_s = max(0.0, timers[0][0] - monotonic()) if timers else -1
-            for fd, events in poll(timeout_s, 512):
+            for fd, events in poll(timeout_s, 512):  # at most 512 events; a timeout of -1 waits indefinitely
                 handler = handlers.get(fd)
                 if handler is not None:
                     handler(events)

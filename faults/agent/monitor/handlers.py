@@ -117,7 +117,11 @@ class Monitor:
         dispatch_request(self._stream, line, self._handlers, "the monitor process")
 
     def _on_heartbeat_event(self, event: dict[str, Any]) -> None:
-        """Forward a heartbeat event to the agent. Any except ``sending`` also counts as a change."""
+        """Forward a heartbeat event to the agent.
+
+        Any event except the periodic ``sending`` confirmation may mean that the network has changed, so the
+        sampler then reads the connections with every sample for a while.
+        """
         if event["event"] != "sending":
             self._observer.mark_changed()
         self._stream.send(event)
@@ -127,17 +131,22 @@ class Monitor:
         self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
-        self._workloads.follow([str(node["name"]) for node in described if node["ns"] is None])
+        removed_names = [str(node["name"]) for node in described if node["ns"] is None]
+        self._workloads.follow(removed_names)
         if "far" in request.fields:
             self._nodes.put_remote(request.fields["far"])
         self._nodes.ports = request.fields.get("ports") or {}
         request.ok({})
 
     def _do_watch(self, request: Request) -> None:
-        """Start heartbeats between the requested pairs of nodes."""
+        """Start heartbeats between the requested pairs of nodes, and probes of the requested ports.
+
+        ``patience`` holds the tolerances for injected delay and loss, which reachability scans use too.
+        ``mark`` seeds the pairs' IDs, so that all hosts derive the same ones.
+        """
         pairs = [(str(sender), str(receiver)) for sender, receiver in request.fields["pairs"]]
         tolerances = ProbeTolerances(request.fields.get("patience"))
-        hz, mark = request.number("hz", 20, 1, 100), request.fields.get("mark")
+        hz, mark = request.number("hz", default=20, least=1, most=100), request.fields.get("mark")
         ports = [
             (str(sender), str(receiver), read_port_references([port])[0])
             for sender, receiver, port in request.fields.get("ports") or ()
@@ -174,7 +183,9 @@ class Monitor:
 
     def _do_sockets(self, request: Request) -> None:
         """Reply with the peer graph that the nodes' socket tables show."""
-        since = None if request.fields.get("since") is None else request.number("since", 0, 0, 1e12)
+        since = None
+        if request.fields.get("since") is not None:  # keep only the edges with an ACK after this time
+            since = request.number("since", default=0, least=0, most=1e12)
         self._with_socket_table(request, request.fields.get("nodes"), lambda table: table.graph(since))
 
     def _do_streams(self, request: Request) -> None:
@@ -182,6 +193,7 @@ class Monitor:
         partition = request.fields["of"]
         pairs = crossing(partition["blocks"], [cut_entry[:2] for cut_entry in partition["cut"]])
         ports = ports_between(partition["blocks"], partition["cut"])
+        # Only local nodes can be inspected; ``far`` holds the nodes on other hosts.
         names = list({name for pair in pairs for name in pair if name not in self._nodes.far})
 
         def scan() -> Task[dict[str, Any]]:
@@ -202,6 +214,7 @@ class Monitor:
             }
             traffic["unidentified"] = unidentified_connections(table, blocked_ports if ports else None)
             closed = yield from self._sockets.closed_connections(names)
+            # A closed connection is [node, peer, port].
             traffic["closed"] = [row for row in closed if not ports or row[2] in blocked_ports]
             traffic |= yield from self._udp.unidentified.report(pairs, blocked_ports if ports else None)
             return {"at": table.at, "took_s": [monotonic() - table.at], **traffic, **unfiltered}
@@ -278,6 +291,7 @@ class Monitor:
         request.ok({})
 
     def _do_forward(self, request: Request) -> None:
+        """Open, write to or close a TCP connection that the runner tunnels into a node's namespace."""
         self._forwarder.forward(request.fields)
         request.ok({})
 
@@ -329,10 +343,11 @@ class Monitor:
             raise Refused(f"probe: {target!r} is neither a node nor an address")
         timeout = request.seconds("timeout", FETCH_TIMEOUT_S)
         node = self._nodes.get(str(fields["node"]))
-        port = int(request.number("port", 0, 1, 65535))
+        port = int(request.number("port", default=0, least=1, most=65535))
         probe(self._loop, self._nodes, node, (target, port), timeout, request.ok)
 
     def _do_measure(self, request: Request) -> None:
+        """Measure the loss, latency and bandwidth of links, and reply when the measurement has ended."""
         self._measurer.measure(Measured.read(request.fields), request.ok, request.failed)
 
     def _do_resolve(self, request: Request) -> None:
@@ -345,7 +360,11 @@ class Monitor:
         resolve(self._loop, self._nodes, node, hosts, server, timeout, request.ok)
 
     def _do_tail(self, request: Request) -> None:
-        """Follow log files for patterns, and reply with the files that are absent."""
+        """Follow log files for patterns, and reply with the nodes that have no readable file.
+
+        ``from`` selects how a log's existing content is treated, and ``keep`` is the size in bytes of the
+        excerpt to keep of each log.
+        """
         fields = request.fields
         existing, keep = str(fields.get("from", "")), int(fields.get("keep", 0))
         request.ok(

@@ -50,7 +50,8 @@ def lost_time(
 ) -> tuple[float, str] | None:
     """Return the seconds that the nodes lost between two readings and the cause; None without a stall.
 
-    ``late_s`` is the monitor process's own lateness, and ``capacity`` the number of usable cores.
+    ``late_s`` is the monitor process's own lateness, and ``capacity`` the number of usable cores. The
+    readings cover a sample of the ``node_count`` running nodes.
     """
     elapsed_s = after.at - before.at
     host_delays = HostDelays(*(later - earlier for earlier, later in zip(before.host, after.host)))
@@ -65,17 +66,16 @@ def lost_time(
     ]
     waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
     waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0  # the median
-    # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
-    used_s = (
-        sum(_used_s(earlier, later) for earlier, later in node_readings)
-        * node_count
-        / max(1, len(node_readings))
-    )
+    # Delays that the nodes cause themselves, by using the CPUs, are not the host's. So the host can have
+    # withheld at most the time that is left after the CPU use of all nodes, extrapolated from the sample.
+    sampled_used_s = sum(_used_s(earlier, later) for earlier, later in node_readings)
+    used_s = sampled_used_s * node_count / max(1, len(node_readings))
     withheld_s = elapsed_s - used_s / capacity
     delays = {"cpu": waited_s, "throttled": host_delays.throttled, "steal": host_delays.steal}
-    if host_delays.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
-        # I/O and memory pressure count only if they took nearly the whole period.
+    # Throttled tasks wait on the run queue, so considerable throttling is taken as the cause of that wait.
+    if host_delays.throttled >= waited_s / 4:
         delays |= {"cpu": 0.0, "throttled": max(host_delays.throttled, waited_s)}
+    # I/O and memory pressure count only if they took nearly the whole period.
     delays |= {
         name: pressure_s
         for name, pressure_s in (("io", host_delays.io), ("memory", host_delays.memory))
@@ -120,13 +120,15 @@ def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
 
 
 def _with_descendants(pids: Sequence[int]) -> list[int]:
-    """Add the children of the processes, because a node's oldest process may only be a wrapper."""
+    """Return the PIDs and their descendants, breadth first, up to ``MAX_PROCESSES`` in total.
+
+    Descendants matter because a node's oldest process may only be a wrapper.
+    """
     with_descendants = list(pids[:MAX_PROCESSES])
-    for pid in with_descendants:
+    for pid in with_descendants:  # also visits the children that the loop appends
         children = [int(child) for child in read(f"/proc/{pid}/task/{pid}/children").split()]
-        with_descendants += [child for child in children if child not in with_descendants][
-            : MAX_PROCESSES - len(with_descendants)
-        ]
+        new_children = [child for child in children if child not in with_descendants]
+        with_descendants += new_children[: MAX_PROCESSES - len(with_descendants)]
     return with_descendants
 
 
@@ -159,8 +161,9 @@ class HostStallDetector:
         """Measure how late this timer is. After a freeze or a full period, read the counters and report."""
         assert self._reading is not None
         now = monotonic()
-        # Own work is no stall.
-        late_s = now - self._last_tick_at - TICK_S - (process_time() - self._cpu_time_at_tick)
+        # Lateness that this process's own work explains is not a stall of the host.
+        own_cpu_s = process_time() - self._cpu_time_at_tick
+        late_s = now - self._last_tick_at - TICK_S - own_cpu_s
         frozen_since = self._last_tick_at if late_s >= FREEZE_S else None
         self._schedule()
         if frozen_since is not None or now - self._reading.at >= PERIOD_S:
@@ -172,10 +175,11 @@ class HostStallDetector:
     def _report_stall(
         self, before: Reading, after: Reading, frozen_since: float | None, late_s: float
     ) -> None:
-        """Report the period if it was mostly lost; otherwise the freeze at its end, if there was one.
+        """Emit a ``host_stall`` event if the nodes lost time between two readings of the kernel's counters.
 
-        ``frozen_since`` is the last tick before a freeze, if any, and ``late_s`` the timer's lateness. A
-        ``stall`` is (seconds lost, cause).
+        ``frozen_since`` is the last tick before a freeze, if any, and ``late_s`` the timer's lateness. The
+        event covers the whole period, or only the freeze if the counters alone show less lost time than
+        ``late_s``. A ``stall`` is (seconds lost, cause).
         """
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
         start, stall = before.at, measure(before, late_s=0.0)

@@ -64,8 +64,12 @@ class KernelDelays:
         """The contents of ``/proc/PID/cgroup`` → the folders that they name."""
 
     def capacity(self) -> float:
-        """Return the cores that the nodes can use. A quota below one core counts as a shortage."""
-        return max(1.0, min([float(self._cpus), *filter(None, map(_quota, self._own_cgroups))]))
+        """Return the cores that the nodes can use, given this process's CPU affinity and cgroup quotas.
+
+        The result is at least 1, so that a quota below one core counts as a shortage of the host.
+        """
+        quotas = filter(None, map(_quota, self._own_cgroups))
+        return max(1.0, min([float(self._cpus), *quotas]))
 
     def host(self) -> HostDelays:
         """Read the counters of the host and of the agent's own cgroups."""
@@ -87,7 +91,7 @@ class KernelDelays:
                 continue
             if not fields:
                 continue
-            cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
+            cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # utime, stime, cutime and cstime
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
         # Throttling is read from the first process's cgroups, except those that also contain the agent.
@@ -97,7 +101,10 @@ class KernelDelays:
         return NodeDelays(cpu_s, times, sum(map(self._throttled_s, node_cgroups)))
 
     def thread(self, task: str) -> ThreadTimes:
-        """Read ``/proc/TASK/schedstat``."""
+        """Return a thread's seconds on a CPU and on the run queue; zeros if they cannot be read.
+
+        ``task`` is its folder below /proc. Its ``schedstat`` file counts nanoseconds.
+        """
         fields = self._files.read(f"/proc/{task}/schedstat").split()
         return ThreadTimes(int(fields[0]) / 1e9, int(fields[1]) / 1e9) if fields else ThreadTimes(0.0, 0.0)
 
@@ -108,7 +115,10 @@ class KernelDelays:
     def _throttled_s(self, cgroup: str) -> float:
         """Return the seconds for which a cgroup was throttled (v2 counts microseconds, v1 nanoseconds)."""
         match = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
-        return int(match[2]) / (1e6 if match[1] == b"usec" else 1e9) if match else 0.0
+        if not match:
+            return 0.0
+        units_per_s = 1e6 if match[1] == b"usec" else 1e9
+        return int(match[2]) / units_per_s
 
     def _cached_cgroups(self, pid: int) -> list[str]:
         """Return ``_cgroups(pid)``, cached by the contents of the process's cgroup file."""
@@ -133,6 +143,7 @@ class KernelDelays:
 
 def _quota(cgroup: str) -> float | None:
     """Return a cgroup's CPU limit in cores, if it has one."""
+    # cgroup v2 has both values in one file, and v1 in two. An unlimited quota is "max" or -1.
     limit = read(cgroup + "/cpu.max").split()
     quota, period = limit or [read(f"{cgroup}/cpu.cfs_{name}_us") for name in ("quota", "period")]
     return int(quota) / int(period) if quota.isdecimal() and period.isdecimal() else None
@@ -140,6 +151,7 @@ def _quota(cgroup: str) -> float | None:
 
 def _steal_s(stat: bytes) -> float:
     """Return the time in which the hypervisor ran something else, as the mean over the CPUs."""
+    # The first line of /proc/stat sums all CPUs. Its field 8 is the steal time in ticks.
     fields = stat.partition(b"\n")[0].split()
     return int(fields[8]) / _TICKS / _CPU_COUNT if len(fields) > 8 else 0.0
 

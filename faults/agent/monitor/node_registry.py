@@ -36,7 +36,10 @@ def is_address(text: str) -> bool:
 
 
 def probe_ports(alike: int) -> list[int]:
-    """Return the heartbeat and scan UDP ports of ``alike`` nodes sharing a namespace and address."""
+    """Return the heartbeat and scan UDP ports of all nodes that share a namespace and an address.
+
+    ``alike`` is the number of those nodes. Each has its own slot, which offsets its ports.
+    """
     return [base + _PORT_STEP * slot for slot in range(alike) for base in _BASE_PORTS]
 
 
@@ -140,6 +143,7 @@ class WatchedNodes:
                 listener(changed)
         for name, opened_node in opened.items():
             existing = self._nodes.get(name)
+            # An unchanged node keeps its old namespace descriptor, so the new one is not needed.
             if existing is not None and name not in changed and opened_node is not None:
                 _close_namespace(opened_node[1])
                 continue
@@ -153,6 +157,7 @@ class WatchedNodes:
                 self._nodes[name] = WatchedNode(
                     name, index, address, ns, identity, self._free_slot(name, address, identity)
                 )
+        # Update the details that do not affect a node's sockets: its processes and secondary addresses.
         for item in described:
             if existing := self._nodes.get(str(item["name"])):
                 group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
@@ -170,7 +175,13 @@ class WatchedNodes:
             slot = sum(other.address == address for other in remote.values())
             # Remote nodes have negative indexes and no namespace.
             remote[name] = WatchedNode(
-                name, -1 - len(remote), address, _NO_NAMESPACE, (0, 0), slot, others=tuple(others)
+                name,
+                index=-1 - len(remote),
+                address=address,
+                ns=_NO_NAMESPACE,
+                identity=(0, 0),
+                slot=slot,
+                others=tuple(others),
             )
         previous, self.far = self.far, remote
         changed = frozenset(
@@ -181,7 +192,10 @@ class WatchedNodes:
                 listener(changed)
 
     def _free_slot(self, name: str, address: str, identity: tuple[int, int]) -> int:
-        """Return the lowest slot that no other node with this address and namespace has."""
+        """Return the lowest slot that no other node with this address and namespace has.
+
+        A slot offsets a node's probe ports, so that such nodes do not compete for them.
+        """
         taken = {
             node.slot
             for node in self
@@ -195,7 +209,10 @@ class WatchedNodes:
     def _differs(self, name: str, opened_node: tuple[str, int, tuple[int, int]] | None) -> bool:
         """Return whether a result of ``_open_node`` (None: removal) changes the address or namespace."""
         old = self._nodes[name]
-        return opened_node is None or (old.address, old.identity) != (opened_node[0], opened_node[2])
+        if opened_node is None:
+            return True
+        address, _, identity = opened_node
+        return (old.address, old.identity) != (address, identity)
 
     @staticmethod
     def _open_node(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
@@ -203,7 +220,7 @@ class WatchedNodes:
         name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
         if not is_address(address):
             raise Refused(f"node {name}: {address!r} is not an IP address")
-        if item.get("away"):
+        if item.get("away"):  # the node temporarily has no namespace
             return address, _NO_NAMESPACE, (0, 0)
         try:
             ns = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

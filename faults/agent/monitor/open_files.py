@@ -31,4 +31,4 @@ class OpenFiles:
         """Close the files that have not been read since the previous call."""
         for fd in self._unused.values():
             os.close(fd)
-        self._used, self._unused = {}, self._used
+        self._used, self._unused = {}, self._used  # the remaining files are unused until they are read again

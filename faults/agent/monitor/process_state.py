@@ -58,6 +58,7 @@ class ProcessSummary(NamedTuple):
         """Return the earliest start time in monotonic seconds, accurate to one tick."""
         if self.oldest is None:
             return None
+        # ``oldest`` counts ticks since boot, including system suspends, which the monotonic clock leaves out.
         suspended_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
         return self.oldest / _TICKS - suspended_s
 
@@ -71,7 +72,7 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     ``home`` is the inode of the monitor process's own namespace, which never identifies a node.
     """
     nodes = list(nodes)
-    inodes = {node.name: node.identity[1] for node in nodes}
+    inodes = {node.name: node.identity[1] for node in nodes}  # of their network namespaces
     shared_inodes = {
         namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
     } | {home}
@@ -85,6 +86,7 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     now = time.monotonic()
     for name in all_pids:
         try:
+            # Fast path: the process's namespace is cached, and its stat file is still open.
             if (cached := _cached_stats.get(name)) is not None:
                 if now < cached.until and cached.inode in summaries:
                     with contextlib.suppress(ProcessLookupError):  # the PID was reused
@@ -125,14 +127,13 @@ def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
         by_namespace.setdefault(cached.inode, []).append(int(pid))
     pids_by_node = {}
     for node in nodes:
-        if node.group:
+        if node.group:  # the cgroup of a container or pod
             pids = [pid for pid in pids_in(node.group) if pid != node.sandbox]
+        elif node.shared:  # in a shared namespace, the agent lists the node's processes
+            pids = list(_listed_processes.get(node.name, ()))
         else:
-            pids = list(
-                _listed_processes.get(node.name, ())
-                if node.shared
-                else by_namespace.get(node.identity[1], ())
-            )
+            _, namespace_inode = node.identity
+            pids = list(by_namespace.get(namespace_inode, ()))
         if pids:
             pids_by_node[node.name] = sorted(pids)
     return pids_by_node
@@ -173,18 +174,22 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     finally:
         os.close(fd)
     updated, started = _add_stat(summary, stat)
+    # That check reads the process's environment, so it is skipped if the process makes no difference.
     return summary if updated != summary and _is_auxiliary(pid, started) else updated
 
 
 def _add_stat(summary: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:
     """Add a ``/proc/PID/stat`` line to a summary. Also return the process's start time."""
+    # Split what follows the command name, which is in parentheses and may contain spaces.
     fields = stat[stat.rindex(b")") + 2 :].split(None, 20)
     state_letter, started = fields[0], int(fields[19])
-    # Z and X are dead processes; T and t are stopped by a signal or a tracer.
+    # Leave out dead processes (Z, X), and runc before it has executed the container's program.
     if state_letter in b"ZX" or _RUNTIME_INIT_COMM in stat:
         return summary, started
+    # A node counts as stopped only if all its processes are, by a signal (T) or a tracer (t).
     state = STOPPED if state_letter in b"Tt" and summary.state != RUNNING else RUNNING
-    return ProcessSummary(state, started if summary.oldest is None else min(started, summary.oldest)), started
+    earliest_start = started if summary.oldest is None else min(started, summary.oldest)
+    return ProcessSummary(state, earliest_start), started
 
 
 def _close_cached(pid: str) -> None:
@@ -192,12 +197,17 @@ def _close_cached(pid: str) -> None:
 
 
 def _is_auxiliary(pid: str, started: int) -> bool:
-    """Return whether a process is an auxiliary program. Raises OSError if it has exited."""
+    """Return whether a process's environment marks it as auxiliary, such as an observer's command.
+
+    ``started`` is its start time in ticks since boot. Raises OSError if it has exited.
+    """
     if _non_auxiliary.get(pid) == started:
         return False
     with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
         if AUXILIARY in file.read(1 << 16):
             return True
-    if time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS > _SETTLED_S:
+    # Cache the result only for an older process: a young one may still have its parent's environment.
+    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS
+    if age_s > _SETTLED_S:
         _non_auxiliary[pid] = started
     return False

@@ -80,9 +80,8 @@ class _Target:
 
         A query that is due within half an interval is sent in this round.
         """
-        entry = self.entry
-        # Wait while the previous query is in flight, or until the next due time (``next``).
-        if self.exchange is not None or now < self.next - every / 2:
+        entry, due_at, is_in_flight = self.entry, self.next, self.exchange is not None
+        if is_in_flight or now < due_at - every / 2:
             return None
         query = entry.question
         # A query by block height needs a new height, and its previous outcome must have been reported.
@@ -91,7 +90,8 @@ class _Target:
                 return None
             (self.height, query), self.next_height = self.next_height, None
         if entry.every is not None:
-            self.next = max(self.next, now - entry.every) + entry.every
+            # The query has its own interval. Keep its schedule, but do not catch up on missed intervals.
+            self.next = max(due_at, now - entry.every) + entry.every
         return query
 
 
@@ -151,13 +151,13 @@ class RoundObserver:
         self._shape = self._reach = self._table = self._alive_endpoints = None
         self._read_at = monotonic()
         self._processes = {}
-        self._round += 1
+        self._round += 1  # makes the callbacks of the running round ineffective
         if wanted is not None:
             first_round_at = max(wanted.at, monotonic())
             self._timers = [self._loop.at(first_round_at, lambda: self._begin_round(first_round_at))]
 
     def heights(self, of: Mapping[str, int | str], calls: Mapping[str, Any] | None = None) -> list[str]:
-        """Set the height for each query key in the next round, replacing any pending height.
+        """Set the block height to query next for each key in ``of``, replacing any pending height.
 
         ``calls`` has the serialized requests of gRPC queries. Return the keys that are not height queries.
         Raises Refused, in which case nothing changes.
@@ -173,16 +173,22 @@ class RoundObserver:
         return [key for key in of if key not in queries]
 
     def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
-        """Replace fields of the queries with these keys. Raises Refused, in which case nothing changes."""
+        """Replace fields of the sampled queries; ``of`` maps a query's key to its new fields.
+
+        Raises Refused for an invalid query, in which case nothing changes.
+        """
+        changes_by_key = of
+        # Validate all changes before applying any. A target's ``entry`` is the definition of its query.
         amended = [
-            (candidate, candidate.entry.amended(of[candidate.key]))
-            for candidate in self._targets
-            if candidate.key in of
+            (target, target.entry.amended(changes_by_key[target.key]))
+            for target in self._targets
+            if target.key in changes_by_key
         ]
-        for target, entry in amended:
-            if target.entry.is_incomplete:  # a slow query must not wait a whole interval for its first poll
+        for target, new_definition in amended:
+            # A query that could not be sent so far becomes due now, instead of after its own interval.
+            if target.entry.is_incomplete:
                 target.next = self._round_due_at
-            target.entry = entry
+            target.entry = new_definition
 
     def _begin_round(self, due_at: float) -> None:
         """Start the sampling round that was due at ``due_at``, and schedule the next one.
@@ -199,6 +205,7 @@ class RoundObserver:
         next_round_at = due_at + config.every
         if next_round_at < now:  # skip missed rounds
             next_round_at += ((now - next_round_at) // config.every + 1) * config.every
+        # The second timer is this round's deadline, shortly before the next round.
         self._timers = [
             self._loop.at(next_round_at, lambda: self._begin_round(next_round_at)),
             self._loop.at(now + _EMIT_FRACTION * (next_round_at - now), lambda: self._close(round_id)),
@@ -287,7 +294,9 @@ class RoundObserver:
 
         def record_outcome(outcome: QueryResult) -> None:
             target.exchange, target.outcome, target.outcome_sent = None, outcome, target.sent
-            if outcome.why == "refused":  # the node did no work, and may be back long before the next poll
+            # A refused connection cost the node no work, and the node may be back long before the query's
+            # next due time. So the query becomes due again at once.
+            if outcome.why == "refused":
                 target.next = self._round_due_at
             self._part_done(round_id)
 
@@ -351,7 +360,7 @@ class RoundObserver:
                 sent_at[target.key] = target.outcome_sent
             if target.height is not None:
                 heights[target.key] = target.height
-                target.body = None
+                target.body = None  # report a response by height even if it equals the previous one
             body = target.entry.filter_lines(outcome.body)
             if outcome.status and body != target.body:
                 target.body = body
@@ -361,7 +370,7 @@ class RoundObserver:
         return {**fields, **({"asked": heights} if heights else {}), **({"sent": sent_at} if sent_at else {})}
 
     def _changed_processes(self) -> dict[str, Any]:
-        """Return the sample's fields for the nodes whose processes changed since the last sample."""
+        """Return the state and start time (``born``) of each node whose processes changed since last time."""
         previous, self._processes = self._processes, self._current_processes
         changed = {
             name: summary
@@ -370,7 +379,8 @@ class RoundObserver:
         }
         if changed:
             self.mark_changed()
-            for target in self._targets:  # responses from before a restart are void
+            # Responses from before a restart are void, so the changed nodes' queries become due at once.
+            for target in self._targets:
                 if target.entry.node in changed and target.entry.node in previous:
                     target.next = self._round_due_at
         return {
@@ -392,6 +402,7 @@ class RoundObserver:
         table = self._table
         if table is None:
             return None
+        # Building the graph is costly, so first compare the endpoints' liveness and the listening ports.
         alive_endpoints = table.fresh()
         if (
             alive_endpoints is not None

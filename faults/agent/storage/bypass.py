@@ -29,7 +29,10 @@ class BypassWatch:
                 self._versions[path] = name, _version(path)
 
     def files(self) -> list[str]:
-        """Return the watched files that were written without any effect of the fault."""
+        """Return the watched O_SYNC and O_DSYNC files that were written without any effect of the fault.
+
+        ``affected`` names the files for which the fault has affected a sync call.
+        """
         written = {name for path, (name, before) in self._versions.items() if _version(path) != before}
         return sorted(written - self.affected)
 

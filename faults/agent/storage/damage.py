@@ -23,9 +23,10 @@ def damage_file(data: str, how: str, pattern: str, count: int, seed: int) -> dic
 
     ``how`` is ``truncate`` (by ``count`` bytes) or ``flip`` (``count`` bits). Raises OSError.
     """
-    for path, status in sorted(_regular_files(data), key=lambda file: (-file[1].st_mtime_ns, file[0])):
+    newest_first = sorted(_regular_files(data), key=lambda file: (-file[1].st_mtime_ns, file[0]))
+    for path, status in newest_first:
         name = matching_name(path, data, pattern)
-        if name is None or status.st_nlink > 1:
+        if name is None or status.st_nlink > 1:  # a hard link may share its data with a file elsewhere
             continue
         fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
         try:

@@ -27,7 +27,10 @@ class Interceptor:
         """Receives a listener whose processes have all exited, before its descriptor can be reused."""
 
     def installer(self, name: str) -> Callable[[], None]:
-        """Return the function that a node's new process must call before exec."""
+        """Return the function that a new process of the node ``name`` must call before exec.
+
+        It installs the seccomp filter, and sends the filter's listener to the agent over a socket pair.
+        """
         if self._sockets is None:
             self._sockets = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             self._loop.when_readable(self._sockets[0].fileno(), partial(self._accept, self._sockets[0]))
@@ -40,7 +43,7 @@ class Interceptor:
 
     def _accept(self, receiver: socket.socket) -> None:
         """Receive a new process's seccomp listener, and start serving it."""
-        name, listeners, _, _ = socket.recv_fds(receiver, 4096, 1)
+        name, listeners, _, _ = socket.recv_fds(receiver, bufsize=4096, maxfds=1)
         for listener in listeners:
             os.set_inheritable(listener, False)
             self._loop.when_readable(listener, partial(self._serve, name.decode(), listener))

@@ -47,6 +47,7 @@ class LogWatch:
             self._unfinished[name] = b""
 
     def _on_change(self, inotify: int) -> None:
+        """Discard the inotify events, and read every log for which no read is scheduled yet."""
         os.read(inotify, _CHUNK)  # reading every log also covers an overflow of the event queue
         for name in self._files.keys() - self._with_backlog:
             self._read(name)

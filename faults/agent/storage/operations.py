@@ -42,8 +42,8 @@ def check_operations(node: Node, operations: Iterable[Operation]) -> None:
             isinstance(operation["count"], int) and operation["count"] > 0
         ):
             raise ValueError(f"'count' must be a positive integer, not {operation['count']!r}")
-        # ``found`` marks an existing node that the agent has only discovered.
-        if node.place.found or not node.spec.data:
+        is_attached = node.place.found  # an existing node, which this run did not create
+        if is_attached or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
         # A ``slow`` disk is ext4 on a loop device, as opposed to a tmpfs.
         if operation["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
@@ -98,7 +98,7 @@ class DiskOperations:
         except OSError as error:
             self._emit("storage", node=node.name, what=action, verified=False, why=str(error))
             return
-        self._jobs[node.name] = _Job(pid, pipe, action, warning, [])
+        self._jobs[node.name] = _Job(pid, pipe, what=action, doubt=warning, waiting=[])
         self._loop.when_readable(pipe, partial(self._finish, node.name))
 
     def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:

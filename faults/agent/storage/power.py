@@ -28,6 +28,7 @@ def unsupported_reason() -> str:
     """Return why this process cannot mount loop devices, or an empty string."""
     try:
         with open("/proc/self/uid_map") as file:
+            # The initial user namespace maps all user IDs to themselves.
             initial_namespace = file.read().split() == ["0", "0", "4294967295"]
     except OSError:
         initial_namespace = True  # the kernel has no user namespaces
@@ -44,7 +45,8 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     """
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
-    _unmount(volume.folder)  # uncovers the root; fails harmlessly if the data is still in use
+    # Unmounting the data uncovers the volume's root. It fails harmlessly if the data is still in use.
+    _unmount(volume.folder)
     try:
         # A failed write may commit the journal, so the empty canary is a new file.
         is_full = not _write_canary(unsynced, CANARY_TEXT)
@@ -128,6 +130,7 @@ def _unmount(folder: str) -> None:
 
 
 def _survived(canary: str) -> bool:
+    """Return whether a canary file still has its full content after a power loss."""
     try:
         with open(canary, "rb") as file:
             return file.read() == CANARY_TEXT

@@ -43,6 +43,7 @@ class BlockSource:
     ) -> None:
         """Prepare the block query in the settings ``described``, to be sent through the router ``asker``."""
         self._loop, self._router, self._timeout = loop, asker, max(timeout, _MIN_TIMEOUT_S)
+        # A block as a whole is not compared with an expected ``value``.
         described = {**described, "key": described.get("node"), "value": None}
         self._entry = Entry(described)
         hash_request = described.get("hash")
@@ -62,7 +63,10 @@ class BlockSource:
         self._timer: MonitorTimer | None = None
 
     def fetch(self, height: int, done: Callable[[Reply], None]) -> None:
-        """Request the block at a height, and call ``done`` once."""
+        """Request the block at a height, and call ``done`` once with the reply.
+
+        If the node serves blocks by hash, first request the hash for this height.
+        """
 
         def fetch_by_hash(reply: Reply) -> None:
             if reply.state != PRESENT:
@@ -113,7 +117,8 @@ class BlockSource:
 
 def _to_reply(result: QueryResult, classifier: ResponseClassifier, sent_at: float) -> Reply:
     """Classify the result of a block query as present, absent, an ambiguous error, or failed."""
-    if not result.status:  # no HTTP status: the request failed, or a command exited with an error
+    # Without an HTTP status, the request or command failed. Exit code 1 may also mean "no such block".
+    if not result.status:
         return Reply(ERROR if result.code == 1 else FAILED, sent_at, why=result.why)
     if (
         result.status // 100 == 2

@@ -127,12 +127,15 @@ class ChainReader:
             self._source.fetch(request, self.step)
 
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
-        """Start the final re-read of the chain, waiting up to ``within`` seconds for the written keys."""
+        """Request the final re-read of the chain, waiting up to ``within`` seconds for the written keys.
+
+        ``wanted`` maps each stream to the numbers of its written keys.
+        """
         self._expected_keys, self._deadline = wanted, monotonic() + within
-        self._give_up_at, self._retry_at = (
-            self._deadline + max(within, _AUDIT_S),
-            monotonic() + _AUDIT_PAUSE_S,
-        )
+        # The last pass starts at the deadline, and needs time of its own.
+        self._give_up_at = self._deadline + max(within, _AUDIT_S)
+        # A first pass starts at this time even if keys are still missing.
+        self._retry_at = monotonic() + _AUDIT_PAUSE_S
 
     def result(self) -> bool | str | None:
         """Return True once the final re-read of the chain is complete, the reason if it failed, else None."""
@@ -154,7 +157,8 @@ class ChainReader:
         if audit is not None:
             unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
             events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
-            # Ages, not times: only the time of the event is converted to the runner's clock.
+            # A block appeared between ``after`` (-inf if unknown) and ``by``. Both are sent as ages, because
+            # only the time of the event is converted to the runner's clock.
             blocks = [
                 [
                     None if sighting.after == -inf else round(now - sighting.after, 3),
@@ -197,7 +201,8 @@ class ChainReader:
             reply = yield self._first_height + _FAR_FUTURE
             if reply.state == PRESENT:
                 raise _Unreadable("the node returns a block for any height; add 'ok' to 'find'")
-            if self._sightings:  # an error of a node that is still starting must not be learnt
+            # Remember the error only once the node has served a block: before, it may still be starting.
+            if self._sightings:
                 self._future_block_error = signature(reply.why) if reply.state == ERROR else ""
 
     def _follow(self, *, thorough: bool) -> Steps[None]:
@@ -208,25 +213,25 @@ class ChainReader:
         missing.
         """
         while True:
-            distances = (
-                _PROBE_DISTANCES
-                if thorough and not self._found_keys.has(self._expected_keys or {})
-                else (next(self._probe_distances),)
-            )
+            distances: tuple[int, ...]
+            if thorough and not self._found_keys.has(self._expected_keys or {}):
+                distances = _PROBE_DISTANCES
+            else:
+                distances = (next(self._probe_distances),)
             block = yield from self._next_block(self._tip + 1, (1, *distances))
             if block is None:
                 break
-            thorough = thorough and block.height == self._tip + 1
+            thorough = thorough and block.height == self._tip + 1  # it ends once a gap has been crossed
             self._tip = block.height
             while self._confirmed < self._tip - self._confirmation_depth:
                 height = self._confirmed + 1
                 if height == block.height:
                     _record_keys(self._found_keys, block)
-                # Fetch the newly confirmed block again, because a reorg may have replaced it.
-                elif (
-                    self._confirmation_depth and (reply := (yield from self._fetch(height))).state == PRESENT
-                ):
-                    _record_keys(self._found_keys, (yield from self._parse(height, reply)))
+                elif self._confirmation_depth:
+                    # Fetch the newly confirmed block again, because a reorg may have replaced it.
+                    reply = yield from self._fetch(height)
+                    if reply.state == PRESENT:
+                        _record_keys(self._found_keys, (yield from self._parse(height, reply)))
                 self._found_keys.height = self._confirmed = height
         if not self._sightings:
             problem = (
@@ -258,13 +263,14 @@ class ChainReader:
         """Read all blocks from the first height to the tip, and collect their keys and arrival times."""
         audit, last_height = _Audit(FoundKeys(self.node)), self._first_height - 1
         while last_height < self._tip:
-            block = yield from self._next_block(
-                last_height + 1, (1, *_PROBE_DISTANCES, max(1, self._tip - last_height - 1))
-            )
+            # Probing as far as the known tip bridges a run of empty slots of any length.
+            distance_to_tip = max(1, self._tip - last_height - 1)
+            block = yield from self._next_block(last_height + 1, (1, *_PROBE_DISTANCES, distance_to_tip))
             if block is None:  # the chain has become shorter
                 break
             last_height = block.height
             audit.lowest = last_height if audit.lowest is None else audit.lowest
+            # A block's keys count as found only once the block has reached the confirmation depth.
             audit.unconfirmed.append(block)
             while audit.unconfirmed and audit.unconfirmed[0].height <= last_height - self._confirmation_depth:
                 _record_keys(audit.finds, audit.unconfirmed.popleft())
@@ -310,14 +316,15 @@ class ChainReader:
                 reply = reply._replace(state=ABSENT)
             if reply.state == ABSENT:
                 self._absent_at[height] = reply.sent
-            if reply.state != FAILED and not (reply.state == ERROR and (below_tip or height <= self._tip)):
+            is_error_below_tip = reply.state == ERROR and (below_tip or height <= self._tip)
+            if reply.state != FAILED and not is_error_below_tip:
                 return reply
             yield _Pause(_RETRY_S)
         raise _Unreadable(reply.why)
 
     def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
         """Extract a block's keys, and record when this version of the block appeared."""
-        block, appeared_by = _Block(height, [], []), monotonic()
+        block, appeared_by = _Block(height, keys=[], wrong=[]), monotonic()
         pause_at = appeared_by + _SLICE_S
         for key, intact in self._finder.transactions(reply.body):
             (block.keys if intact else block.wrong).append(key)
@@ -325,6 +332,7 @@ class ChainReader:
                 # Yield to the event loop, so that a large block does not delay the workload's requests.
                 yield _Pause(1e-6)
                 pause_at = monotonic() + _SLICE_S
+        # The digest of its keys identifies the block. It appeared after the height was last seen absent.
         digest, appeared_after = sum(map(hash, block.keys)), self._absent_at.pop(height, -inf)
         previous = self._sightings.get(height)
         if previous is not None and previous.digest == digest:  # the same block as before
@@ -338,6 +346,7 @@ class ChainReader:
 
 
 def _record_keys(found_keys: FoundKeys, block: _Block) -> None:
+    """Record a block's intact keys as found, and the keys whose value differs from what was sent as wrong."""
     for key in block.keys:
         found_keys.record_found(key)
     for key in block.wrong:

@@ -44,7 +44,8 @@ class CommandTransport:
         ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
         """
         template, random_word = self._command, self._random_words.of(*asked)
-        argv = tuple(substitute(text, key, asked[1], random_word) for text in template.words)
+        _, request_number = asked
+        argv = tuple(substitute(text, key, request_number, random_word) for text in template.words)
         self._waiting.append((asked, NodeCommand(template.node, argv, template.env, template.cwd), until))
         self._start_queued()
 
@@ -92,4 +93,6 @@ def _failure_outcome(result: QueryResult) -> Outcome:
         return REFUSED, result.why
     if result.start_failed:
         return UNSENT, ClientFailure(result.why)
-    return UNSENT if result.why == "unreachable" else UNKNOWN, result.why
+    if result.why == "unreachable":  # the node's namespace could not be entered
+        return UNSENT, result.why
+    return UNKNOWN, result.why

@@ -66,7 +66,7 @@ class Connection:
         self._response: Response | None = None  # partially received
         self._unsent = b""
         self.token: Any = None
-        self.until = self.used = monotonic()
+        self.until = self.used = monotonic()  # the request's deadline, and the time of the last activity
         pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._on_socket_event)
 
     @property
@@ -145,7 +145,7 @@ class Connection:
 
     def _parse_response(self, data: bytes) -> None:
         """Parse received bytes (empty at EOF). Deliver a complete response, then reuse or drop the socket."""
-        if self.token is None:  # between requests, only EOF is valid
+        if self.token is None:  # no request is in flight, so this is EOF or unsolicited data
             self._pool.broken(self, "reset")
             return
         is_first_read = self._response is None
@@ -168,7 +168,7 @@ class Connection:
         if keep_alive:
             self._pool.free(self)
         else:
-            self._pool.broken(self, "")
+            self._pool.broken(self, why="")  # only discards the connection: its request has been answered
 
     def close(self) -> None:
         """Unregister and close the socket."""
@@ -253,10 +253,10 @@ class Pool:
     def _connect_failed(self, reason: str) -> None:
         """Back off after a failed attempt; fail the queued requests if no connection is established."""
         self._failure = reason
-        if len(self._connections) == self._connecting:
+        if len(self._connections) == self._connecting:  # all of them are still connecting
             waiting, self._waiting = self._waiting, deque()
             for token, _, _ in waiting:
-                self._failed(token, False, reason)
+                self._failed(token, False, reason)  # False: nothing was sent
         if not self._backoff_until:
             self._backoff_until = monotonic() + _BACKOFF_S
             self.loop.at(self._backoff_until, self._reconnect)
@@ -280,11 +280,14 @@ class Pool:
         token, connection.token = connection.token, None
         self._discard(connection)
         if token is not None:
-            self._failed(token, True, why)
+            self._failed(token, True, why)  # True: sending had begun
         self._connect()
 
     def cache_headers(self, answer: bytes, status: int) -> None:
-        """Cache the headers of a response that arrived in one read."""
+        """Cache the status and size of a whole raw response by its headers, if they have a Content-Length.
+
+        A later response with the same headers and size then needs no parsing.
+        """
         header_end = answer.find(b"\r\n\r\n") + 4
         if _CONTENT_LENGTH in answer[:header_end].lower():
             if len(self.heads) >= _HEADER_CACHE_SIZE:
@@ -296,11 +299,12 @@ class Pool:
         # A queued request is (token, data, deadline).
         waiting = self._waiting
         while waiting and waiting[0][2] <= now:
-            self._failed(waiting.popleft()[0], False, self._failure)
-        # Check for timeouts only if some connection is not idle. Use a copy, because a timeout removes its
-        # entry.
+            self._failed(waiting.popleft()[0], False, self._failure)  # False: nothing was sent
+        # Only connections that are not idle can time out. Use a copy, because a timeout removes its entry.
         any_busy = len(self._idle) < len(self._connections)
-        for connection in self._connections[:] if any_busy else ():
+        connections_to_check = self._connections[:] if any_busy else []
+        # A connection was last active at ``used``. ``token`` is its request, with the deadline ``until``.
+        for connection in connections_to_check:
             if connection.connecting:
                 if now - connection.used > _CONNECT_TIMEOUT_S:
                     self._failure = "timeout"
@@ -326,7 +330,7 @@ class Pool:
             token, connection.token = connection.token, None
             self._discard(connection)
             if token is not None:
-                self._failed(token, True, why)
+                self._failed(token, True, why)  # True: sending had begun
 
     def close(self) -> None:
         """Close all connections without invoking callbacks."""

@@ -62,7 +62,11 @@ class FoundKeys:
         return True
 
     def report(self) -> dict[str, Any] | None:
-        """Return the fields of a ``found`` event, or None if nothing is new."""
+        """Return the fields of a ``found`` event with the results since the last call; None without any.
+
+        ``of`` maps each stream to the numbers of its newly found keys. ``twice``, ``wrong`` and ``missing``
+        have the same format, and ``height`` is the highest block that was read.
+        """
         if not self._new and not self._notes and self.height == self._reported_height:
             return None
         new, notes = self._new, self._notes

@@ -57,7 +57,7 @@ class Workload:
         self._prefix = validate_prefix(fields["prefix"])
         self._timeout = request.seconds("timeout", 5.0)
         self._router, self._pressure = QueryRouter(loop, nodes), CpuPressure()
-        self._seed = int(request.number("seed", 0, -(2**63), 2**64))
+        self._seed = int(request.number("seed", default=0, least=-(2**63), most=2**64))
         words = RandomWords(self._seed)
         self._transports = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
@@ -70,10 +70,10 @@ class Workload:
         self._find_lookup = Lookup("find", self._transports)
         self._controls: list[Control] = []
         self._reads = Reads(self._prefix, self._timeout, own_writes=bool(fields.get("own_writes")))
-        self._fanout = int(request.number("fanout", 1, 1, MAX_FANOUT))
+        self._fanout = int(request.number("fanout", default=1, least=1, most=MAX_FANOUT))
         try:
-            start_at = request.number("at", monotonic(), 0, monotonic() + 3600)
-            interval_s = request.number("every", 1.0, _MIN_INTERVAL_S, 1e6)
+            start_at = request.number("at", default=monotonic(), least=0, most=monotonic() + 3600)
+            interval_s = request.number("every", default=1.0, least=_MIN_INTERVAL_S, most=1e6)
             for spec in fields.get("streams") or ():
                 self._streams.append(self._create_stream(spec, start_at, interval_s))
             self._open_lookups(fields)
@@ -81,7 +81,9 @@ class Workload:
             self.close()
             raise
         for stream in self._streams:
-            turns.add(stream.first + stream.sent * interval_s, stream.send)
+            # Request 0 is due at ``first``. A stream taken over from another host starts at number ``sent``.
+            next_request_at = stream.first + stream.sent * interval_s
+            turns.add(next_request_at, stream.send)
         for chain_reader in self._chain_readers:
             self._timers.append(loop.at(start_at, chain_reader.step))
         turns.max_lag(self.name)  # start measuring scheduling lag
@@ -164,12 +166,12 @@ class Workload:
 
     def _repeat(self, seconds: float, call: Callable[[], None]) -> None:
         """Call ``call`` at this interval until the workload is closed."""
-        position = len(self._timers)
+        position = len(self._timers)  # each new timer replaces the previous one here
         due = monotonic() + seconds
 
         def repeat() -> None:
             nonlocal due
-            due = max(due + seconds, monotonic())
+            due = max(due + seconds, monotonic())  # do not catch up on missed calls
             self._timers[position] = self._loop.at(due, repeat)
             call()
 
@@ -238,6 +240,7 @@ class Workload:
             chain_reader.close()
             self._chain_readers.remove(chain_reader)
         self.report()
+        # Close the transports (``way``) of those nodes' read-after-write readers and lookup self-tests.
         for reader in [reader for reader in self._reads.readers if reader.node in of]:
             reader.way.close()
             self._reads.readers.remove(reader)
@@ -269,15 +272,18 @@ class Workload:
             raise Refused("the read-back lists a node twice for the same keys")
         results: dict[str, bool | str] = {}
         deadline = monotonic() + within
-        for chain_reader in self._chain_readers if not asked else ():
-            chain_reader.audit(of, within)
+        reads_blocks = not asked
+        if reads_blocks:
+            for chain_reader in self._chain_readers:
+                chain_reader.audit(of, within)
 
         def collect_results() -> None:
             """Collect finished block audits, and call ``done`` once every node has a result."""
-            for chain_reader in self._chain_readers if not asked else ():
-                result = None if chain_reader.node in results else chain_reader.result()
-                if result is not None:
-                    results[chain_reader.node] = result
+            if reads_blocks:
+                for chain_reader in self._chain_readers:
+                    result = None if chain_reader.node in results else chain_reader.result()
+                    if result is not None:
+                        results[chain_reader.node] = result
             if len(results) == len(asked or self._chain_readers):
                 self._poll_read_back = None
                 self.report()
@@ -310,7 +316,7 @@ class Workload:
             read_back.advance()
 
     def moved(self, names: frozenset[str]) -> None:
-        """Reset the transports to nodes whose network namespace was replaced or removed."""
+        """Reset the transports (``way``) to the nodes whose network namespace was replaced or removed."""
         for client in self._clients():
             if client.node in names:
                 client.way.reset(_REPLACED)

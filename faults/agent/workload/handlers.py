@@ -77,6 +77,7 @@ class WorkloadServer:
         self._workload_of(request).stop(request.ok)
 
     def _do_hand_over(self, request: Request) -> None:
+        """Hand nodes over to another host's load generator; ``of`` maps each to its first request there."""
         self._workload_of(request).hand_over(request.fields["of"])
         request.ok({})
 

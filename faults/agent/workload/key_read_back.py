@@ -47,6 +47,7 @@ class KeyReadBack:
         The caller sets the transport, ``way``, and then calls ``advance``.
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
+        # The final round starts at the deadline, and may take as long as the wait before it.
         self._end_by = until + max(_FINAL_ROUND_S, until - monotonic())
         self._done, self.node = done, finds.node
         self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in of}
@@ -91,11 +92,9 @@ class KeyReadBack:
         elif now > self._last_response_at + _GIVE_UP_S:
             self._finish(self._failure or _TOO_LATE)
         else:  # keys that keep failing go last, so that they do not hide the others
-            self._remaining, self._retries, self._round_failed = (
-                chain(self._remaining, self._retries),
-                [],
-                False,
-            )
+            self._remaining = chain(self._remaining, self._retries)
+            self._retries, self._round_failed = [], False
+            # Pause before the next round, but start the final round on time.
             at = now + _PAUSE_S if self._is_final_round else min(now + _PAUSE_S, self._deadline)
             self._timer = self._loop.at(at, self.advance)
 
@@ -124,7 +123,7 @@ class KeyReadBack:
         self._done(result)
 
     def close(self) -> None:
-        """Stop the search and close its transport."""
+        """Stop the read-back and close its transport (``way``)."""
         self._ended = True
         self._deadline_timer.cancel()
         if self._timer is not None:

@@ -39,13 +39,14 @@ def validate_prefix(prefix: object) -> str:
 
 
 def stream_prefix(prefix: str, stream: int) -> bytes:
-    """Return the common prefix of a stream's keys."""
+    """Return the common prefix of a stream's keys: ``prefix``, "s", a four-digit stream index and "n"."""
     return b"%bs%04dn" % (prefix.encode(), stream)
 
 
 def key_text(prefix: str, key: Key) -> bytes:
     """Return a workload key as the text that is sent to a node."""
-    return stream_prefix(prefix, key[0]) + b"%09d" % key[1]
+    stream, number = key
+    return stream_prefix(prefix, stream) + b"%09d" % number
 
 
 class KeyFinder:
@@ -58,15 +59,21 @@ class KeyFinder:
     def __init__(
         self, prefix: str, coded: str | None = None, payload: Callable[[Key], bytes] | None = None
     ) -> None:
+        """Compile the patterns for keys of the form PREFIX, "s", four digits, "n" and nine digits.
+
+        ``coded`` names an encoding to search too, and ``payload`` returns the text that was sent for a key.
+        """
         if coded is not None and coded not in CODES:
             raise Refused(f"'coded' must be one of {', '.join(CODES)}, not {coded!r:.50}")
         self._payload = payload
         self._plain_key = re.compile(prefix.encode() + rb"s([0-9]{4})n([0-9]{9})")
         self._hex_key = self._base64_string = None
         if coded == "hex":
+            # In hex, the digits are 30 to 39, and "n" is 6e.
             start = f"{prefix}s".encode().hex().encode()
             self._hex_key = re.compile(rb"(?i:%b)((?:3[0-9]){4})6[eE]((?:3[0-9]){9})" % start)
         elif coded == "base64":
+            # Match any quoted base64 string that is long enough for a key: the prefix and 15 characters.
             min_length = (len(prefix) + 15) * 4 // 3
             self._base64_string = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % min_length)
 
@@ -98,9 +105,9 @@ class KeyFinder:
                 expected_hex = binascii.b2a_hex(self._payload(key)) if self._payload else b""
                 yield key, text[match.start() : match.start() + len(expected_hex)].lower() == expected_hex
         if self._base64_string is not None:
-            # Undo the JSON escapes of base64 characters, if the text has any backslash.
-            for escaped, plain in _ESCAPED if b"\\" in text else ():
-                text = text.replace(escaped, plain)
+            if b"\\" in text:  # undo the JSON escapes of base64 characters
+                for escaped, plain in _ESCAPED:
+                    text = text.replace(escaped, plain)
             for match in self._base64_string.finditer(text):
                 yield from self._plain_mentions(_decode_base64(match[1]))
 
@@ -122,23 +129,21 @@ class KeyFinder:
         # key → path of a list → the indexes of the elements that mention the key
         elements_by_key: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
         try:
-            for text, path, indexes in _strings(json.loads(block), (), (), ()):
+            for text, path, indexes in _strings(json.loads(block), path=(), list_path=(), indexes=()):
                 for key, _ in self._mentions(b'"%b"' % text.encode(errors="replace")):
                     elements_by_key.setdefault(key, {}).setdefault(path, set()).add(indexes)
         except (ValueError, RecursionError):  # not JSON: nothing tells transactions apart
             return Counter(key for key, _ in self._mentions(block))
-        # Rank each key's lists: usual name first, then inside a list, then least nested, then fewest
-        # elements. The last item of the best rank is its number of elements.
+
+        def rank(list_path: tuple[str, ...], elements: set[tuple[int, ...]]) -> tuple[bool, bool, int, int]:
+            """Rank a possible transaction list; lowest is best. The last item counts ``elements``."""
+            has_unusual_name = not (list_path and _TRANSACTIONS.fullmatch(list_path[-1]))
+            is_outside_any_list = () in elements
+            nesting_depth = len(min(elements))
+            return has_unusual_name, is_outside_any_list, nesting_depth, len(elements)
+
         return {
-            key: min(
-                (
-                    not (path and _TRANSACTIONS.fullmatch(path[-1])),
-                    () in elements,
-                    len(min(elements)),
-                    len(elements),
-                )
-                for path, elements in elements_by_list.items()
-            )[-1]
+            key: min(rank(path, elements) for path, elements in elements_by_list.items())[-1]
             for key, elements_by_list in elements_by_key.items()
         }
 

@@ -30,8 +30,9 @@ class Lookup:
         """
 
         def on_response(key: Key, at: float, outcome: Outcome) -> None:
-            is_missing = outcome[0] == UNKNOWN and signature(outcome[1]) in self.not_found
-            done(key, at, (REFUSED, outcome[1]) if is_missing else outcome)
+            kind, reason = outcome
+            is_missing = kind == UNKNOWN and signature(reason) in self.not_found
+            done(key, at, (REFUSED, reason) if is_missing else outcome)
 
         return self._transports.create(described, on_response, finding=True)
 
@@ -47,6 +48,7 @@ class Control:
         timeout: float,
         report: Callable[[dict[str, Any]], None],
     ) -> None:
+        """Open the transport (``way``) for the lookup ``described``. ``report`` gets each new result."""
         self.node = str(described["node"])
         self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
         self.way = lookup.open_transport(described, self._on_response)
@@ -95,7 +97,9 @@ class Control:
         else:
             self._just_found, self._failure, self._errors = False, outcome[1], []
             self._next_at = at + min(_MAX_RETRY_S, _RETRY_S * self._attempts)
-        self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects_unsent is None
+        self._waiting = False
+        # After a written key, look up the never-sent key, unless that already has a result.
+        self._unsent_next = key != _NEVER_SENT and self._rejects_unsent is None
         if previous_state != (self._found_key, self._rejects_unsent, bool(self._failure)):
             results = {"finds_written": self._found_key is not None, "rejects_unsent": self._rejects_unsent}
             self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._failure})

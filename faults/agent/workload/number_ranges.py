@@ -40,7 +40,9 @@ def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
 def read(text: str) -> list[range]:
     """Parse a list of ranges, preserving their order. Raises Refused."""
     ranges = []
-    for part in text.split(",") if text else ():
+    parts = text.split(",") if text else []
+    for part in parts:
+        # The groups are the first number and, unless it stands alone, the last.
         match = _RANGE.fullmatch(part)
         if match is None or int(match[2] or match[1]) < int(match[1]):
             raise Refused(f"{part!r:.50} is not a range of numbers")

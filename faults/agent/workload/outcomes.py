@@ -77,7 +77,9 @@ def signature(why: str) -> str:
     code, _, message = why.partition(": ")
     if not code.startswith("error") or _VAGUE.fullmatch(why):
         return ""
-    return f"{code}: {_VARIABLE.sub('#', message.replace(CUT, '').replace(END, ''))[:_MAX_MESSAGE_LENGTH]}"
+    without_excerpt_marks = message.replace(CUT, "").replace(END, "")
+    masked = _VARIABLE.sub("#", without_excerpt_marks)  # every word that contains a digit
+    return f"{code}: {masked[:_MAX_MESSAGE_LENGTH]}"
 
 
 class Value:
@@ -89,7 +91,11 @@ class Value:
         self._json_path, self.text = tuple(described.get("place") or ()), str(described["text"])
 
     def compare(self, body: bytes, fill: Fill) -> Outcome:
-        """Compare the value at the JSON path, or the whole body if there is no path."""
+        """Compare a lookup's response with the expected value, whose variables ``fill`` substitutes.
+
+        The value at the JSON path is compared, or the whole body if there is no path. A null value means
+        that the key is missing, which is reported as REFUSED.
+        """
         expected, actual = fill(self.text), body.decode(errors="replace").strip()
         if self._json_path:
             try:
@@ -116,6 +122,7 @@ class ResponseCondition:
     """
 
     def __init__(self, described: Mapping[str, Any]) -> None:
+        """Parse a condition that compares the value at the JSON path ``place`` with ``value`` by ``op``."""
         json_path, op = described.get("place"), described.get("op")
         if not isinstance(json_path, list) or any(not isinstance(step, (str, int)) for step in json_path):
             raise Refused(f"'ok' needs a 'place', a list of keys and indexes, not {json_path!r:.50}")
@@ -150,6 +157,10 @@ class ResponseClassifier:
     """Classifies one node's HTTP responses. For a lookup (``finding``), "refused" means "missing"."""
 
     def __init__(self, described: Mapping[str, Any], finding: bool = False) -> None:
+        """Read the success condition ``ok``, expected ``value``, error paths and JSON-RPC flag of a request.
+
+        ``finding`` means that the request is a lookup rather than a write. Raises Refused.
+        """
         ok = described.get("ok")
         if ok is not None and not isinstance(ok, Mapping):
             raise Refused(f"'ok' must be a mapping, not {ok!r:.50}")

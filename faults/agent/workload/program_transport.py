@@ -122,14 +122,15 @@ class ProgramTransport:
         line = b"find %b\n" % key
         # Only a lookup transport has a function that compares values. Any other sends writes.
         if self._compare is None:
-            line = b"send %b %d %b\n" % (key, asked[1], self._random_words.of(*asked))
+            stream, number = asked
+            line = b"send %b %d %b\n" % (key, number, self._random_words.of(stream, number))
         self._submit(asked, key, line, until)
 
     def _submit(self, request_key: Key, key: bytes, line: bytes, until: float) -> None:
         """Queue a request line, and write it at once if the program runs and no other line is queued."""
         self._waiting.append((request_key, key, line, until))
         if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
-            self._write_requests(0)
+            self._write_requests(events=0)
 
     def _write_requests(self, events: int) -> None:
         """Write queued request lines to the program's stdin until the pipe is full."""
@@ -150,7 +151,7 @@ class ProgramTransport:
             waiting.popleft()
             self._outstanding[wire_key] = request_key
             self._deadlines.append((deadline, wire_key))
-        self._loop.change(self._stdin_fd, 0)
+        self._loop.change(self._stdin_fd, events=0)  # nothing is left, so stop waiting for writability
 
     def _on_readable(self, fd: int, _: int) -> None:
         self._read(fd)
@@ -166,7 +167,8 @@ class ProgramTransport:
             return False
         buffer = self._pipes[fd]
         buffer += data
-        if fd != next(iter(self._pipes)):  # stderr: keep only its tail
+        stdout_fd = next(iter(self._pipes))
+        if fd != stdout_fd:  # stderr: keep only its last ``ERRORS`` bytes
             del buffer[:-ERRORS]
             return True
         *lines, incomplete_line = buffer.split(b"\n")
@@ -189,7 +191,7 @@ class ProgramTransport:
             # The line has no key, so it is the response to the oldest request.
             wire_key, response = next(iter(self._outstanding), b""), line
         request_key = self._outstanding.pop(wire_key, None)
-        if request_key is None:
+        if request_key is None:  # the request has timed out, or none is outstanding
             return
         self._done(request_key, now, self._outcome(request_key, response))
 
@@ -213,7 +215,8 @@ class ProgramTransport:
             while self._read(fd):
                 pass
         code = self._child.wait()
-        stderr = bytes(list(self._pipes.values())[1])
+        _stdout_rest, stderr_tail = self._pipes.values()
+        stderr = bytes(stderr_tail)
         self._release()
         self._failure = ClientFailure(f"the program has ended: {describe_exit(code, stderr)}")
         now = monotonic()
@@ -228,6 +231,7 @@ class ProgramTransport:
             self._schedule_restart()
 
     def _release(self) -> None:
+        """Forget the exited program, and close its pipes and pidfd."""
         self._child = None
         for fd in (self._stdin_fd, self._pidfd, *self._pipes):
             self._loop.forget(fd)

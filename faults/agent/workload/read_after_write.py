@@ -27,11 +27,13 @@ class Reader:
         self._failure = ""
 
     def _on_response(self, key: Key, _: float, outcome: Outcome) -> None:
+        """Record a read's result under ``there``, ``missing`` or ``wrong``, or else the reason it failed."""
         self.in_flight -= 1
-        if outcome[0] in _RESULTS:
-            self._results.setdefault(_RESULTS[outcome[0]], []).append(key)
+        kind, reason = outcome
+        if kind in _RESULTS:
+            self._results.setdefault(_RESULTS[kind], []).append(key)
         else:
-            self._failure = outcome[1]
+            self._failure = reason
 
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``read`` event, or None if nothing is new."""
@@ -57,9 +59,10 @@ class Reads:
 
     def ask(self, key: Key, writer: str, fanout: int) -> None:
         """Read a key that ``writer`` has acknowledged at the next ``fanout`` readers."""
-        # key[0] is the writer's stream: each stream has its own round-robin position.
-        index, wire_key = self._last_reader_index.get(key[0], key[0]), key_text(self._prefix, key)
-        for _ in self.readers:
+        # Each writer's stream has its own round-robin position, which starts at the stream's index.
+        stream = key[0]
+        index, wire_key = self._last_reader_index.get(stream, stream), key_text(self._prefix, key)
+        for _ in self.readers:  # at most one full cycle
             index = (index + 1) % len(self.readers)
             reader = self.readers[index]
             if reader.node == writer and not self._own_writes:
@@ -70,4 +73,4 @@ class Reads:
             fanout -= 1
             if not fanout:
                 break
-        self._last_reader_index[key[0]] = index
+        self._last_reader_index[stream] = index

@@ -48,6 +48,7 @@ class RegisterClient:
     def __init__(
         self, factory: TransportFactory, described: Mapping[str, Any], seed: int, done: Done
     ) -> None:
+        """Validate the stream's ``register`` settings and open its transport. ``done`` gets each outcome."""
         register = described["register"]
         register_count = register.get("keys") if isinstance(register, Mapping) else None
         if (
@@ -62,7 +63,7 @@ class RegisterClient:
         self._register_index = 0
         self._last_read: dict[int, tuple[str, str]] = {}
         """Register → the value and the revision that this stream last read."""
-        self._needs_control = True
+        self._needs_control = True  # until the compare-and-set self-test has a result
         self._pending: dict[Key, tuple[Call, int, float]] = {}
         self._finished: list[list[Any]] = []
         self._transport = open_transport(factory, described, self._on_response)
@@ -76,16 +77,19 @@ class RegisterClient:
 
     def _next_call(self, request_key: Key) -> Call:
         """Choose the next operation: alternately a read of a random register, and a write or CAS of it."""
-        if sum(request_key) % 2 == 0:  # adjacent streams read and write at the same time
+        # Adding the stream's index to the request number makes one stream read while its neighbour writes.
+        stream, number = request_key
+        if (stream + number) % 2 == 0:
             self._register_index = self._random.randrange(self._register_count)
             return Call(READ, register_key(self._prefix, self._register_index))
         key, value = register_key(self._prefix, self._register_index), written_value(*request_key)
         if self._has_cas and self._random.random() < 0.5:
             # As a self-test, first expect a value that was never written: the store must reject the CAS.
             if self._needs_control:
-                return Call(CAS, key, value, NEVER_WRITTEN, NO_REVISION)
+                return Call(CAS, key, value, expected=NEVER_WRITTEN, revision=NO_REVISION)
             if self._register_index in self._last_read:
-                return Call(CAS, key, value, *self._last_read[self._register_index])
+                last_value, last_revision = self._last_read[self._register_index]
+                return Call(CAS, key, value, expected=last_value, revision=last_revision)
         return Call(WRITE, key, value)
 
     def _on_response(self, key: Key, at: float, response: Response) -> None:

@@ -76,14 +76,16 @@ class HttpRegisters:
     """One connection pool for each kind of operation, because their ports may differ."""
 
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
+        """Create a request template and a connection pool for writes, reads and, if configured, CAS."""
         register, self._responded = described["register"], responded
         self._read = register[READ]
         self._routes: dict[str, tuple[Template, Pool]] = {}
         for kind, request in ((WRITE, described), (READ, self._read), (CAS, register.get(CAS))):
             if request:
-                template = Template(str(described["node"]), request, 0, factory.words)
+                # The key length is unused: ``Template.filled`` computes Content-Length for each request.
+                template = Template(str(described["node"]), request, key_length=0, words=factory.words)
                 answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
-                max_connections = max(2, factory.most // 3)
+                max_connections = max(2, factory.most // 3)  # the three pools share the transport's limit
                 pool = Pool(
                     factory.loop, factory.nodes, template.question, max_connections, answered, self._failed
                 )
@@ -95,7 +97,9 @@ class HttpRegisters:
         pool.ask((request_key, call), template.filled(call.fill), until)
 
     def _failed(self, token: tuple[Key, Call], was_sent: bool, reason: str) -> None:
-        self._responded(token[0], monotonic(), Response((UNKNOWN if was_sent else UNSENT, reason)))
+        """Report an operation that got no response. If it was sent, its outcome is unknown."""
+        request_key, _ = token
+        self._responded(request_key, monotonic(), Response((UNKNOWN if was_sent else UNSENT, reason)))
 
     def _on_response(
         self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
@@ -136,7 +140,7 @@ def read_response(request: Mapping[str, Any], body: bytes) -> Response:
     except (ValueError, RecursionError):
         return Response((UNKNOWN, "the response is not JSON"))
     value = value_at(document, value_path) if value_path else body.decode(errors="replace").strip().strip('"')
-    if value is None or value == "":
+    if value is None or value == "":  # the register is empty
         return Response(DONE)
     revision = value_at(document, revision_path) if revision_path else ""
     if revision_path and (revision is None or not _REVISION.fullmatch(str(revision))):
@@ -164,14 +168,15 @@ class ProgramRegisters(ProgramTransport):
     """
 
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
+        """Schedule the start of the client program. ``responded`` gets each operation's response."""
         self._kinds: dict[Key, str] = {}
 
         def on_outcome(key: Key, at: float, outcome: Outcome) -> None:
             del self._kinds[key]
-            is_served = outcome[0] == ACKED
-            responded(key, at, Response(DONE, outcome[1] or None) if is_served else Response(outcome))
+            kind, value_read = outcome  # a successful read has its value in place of a reason
+            responded(key, at, Response(DONE, value_read or None) if kind == ACKED else Response(outcome))
 
-        super().__init__(factory.loop, factory.nodes, factory.words, described, on_outcome, None)
+        super().__init__(factory.loop, factory.nodes, factory.words, described, on_outcome, compare=None)
 
     def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation whose ID is ``key``; it times out at ``until``."""

@@ -85,7 +85,7 @@ class LoadRelay:
             self._pid = fork(child_sock, "seatrial-load", serve)
         self._socket = parent_sock
         self._stream = AgentStream(self._loop, parent_sock, self._on_line, self._on_exit)
-        self.follow([])
+        self.follow(gone=[])
 
     def _on_line(self, line: bytes) -> None:
         """Pass a line from the generator on: a reply to its pending request, and an event to the agent."""

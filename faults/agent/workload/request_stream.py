@@ -82,6 +82,7 @@ class Stream:
         kind, reason = outcome
         if isinstance(reason, (ClientFailure, ErrorResponse)):
             self._causes.setdefault(reason.cause, []).append(asked[1])
+        # Every definite failure is reported as refused, even that of a request that was never sent.
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
         # There are too many distinct reasons, so keep only the part before the details.
         if reason not in reasons and len(reasons) >= _MAX_REASONS:

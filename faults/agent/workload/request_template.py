@@ -61,14 +61,14 @@ class Template:
             if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
                 described["headers"] = {**headers, "Content-Type": "application/json"}
             described["body"] = text
-        self.question: HttpQuery = read_request(node, described, None)
+        self.question: HttpQuery = read_request(node, described, most=None)
         data = self.question.data
         self._head_length = data.index(b"\r\n\r\n") + 4
         self._placeholders = tuple(_PLACEHOLDER.findall(data.decode()))
         self._key_length, self._words = key_length, words
         self._next_power_of_ten = 0  # the first number with more digits
         self._format, self._key_only_count = b"", 0
-        self._build_format(1)
+        self._build_format(digits=1)
 
     def _build_format(self, digits: int) -> None:
         """Build the request's format string, whose Content-Length fits a ``$number`` of ``digits``."""

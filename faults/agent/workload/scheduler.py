@@ -55,10 +55,11 @@ class RequestScheduler:
 
     def remove(self, sends: set[Send]) -> None:
         """Unschedule these senders."""
-        self._heap = [entry for entry in self._heap if entry[2] not in sends]
+        self._heap = [(due, order, send) for due, order, send in self._heap if send not in sends]
         heapq.heapify(self._heap)
 
     def _on_timer(self, _: int) -> None:
+        """Defer the sending until the event loop has handled the responses that are ready now."""
         self._loop.at(0.0, self._send_due)
 
     def _send_due(self) -> None:
@@ -81,13 +82,15 @@ class RequestScheduler:
         """Return the maximum lag (s) since ``who`` last called, including a tick that is overdue now."""
         recorded_lag_s = self._max_lags.get(who, 0.0)
         self._max_lags[who] = 0.0
-        return max(recorded_lag_s, monotonic() - self._armed_for if self._heap else 0.0)
+        overdue_s = monotonic() - self._armed_for if self._heap else 0.0
+        return max(recorded_lag_s, overdue_s)
 
     def _arm(self, now: float) -> None:
         """Set the timerfd for the next due request, at least one tick and at most ``_MAX_SLEEP_S`` away."""
         if not self._heap:
             return
-        self._armed_for = at = min(max(self._heap[0][0], now + TURN_S), now + _MAX_SLEEP_S)
+        next_due_at = self._heap[0][0]
+        self._armed_for = at = min(max(next_due_at, now + TURN_S), now + _MAX_SLEEP_S)
         timer = self._timer
         timer.at_s = whole_s = int(at)
         timer.at_ns = int((at - whole_s) * 1e9)

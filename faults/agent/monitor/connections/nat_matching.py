@@ -48,9 +48,10 @@ def relayed_pairs(
                 servers.setdefault((endpoint.acked, endpoint.received), []).append(endpoint)
             else:
                 clients.append(endpoint)
-    # A client matches a server with mirrored byte counts, give or take the SYN. Without servers, nothing can
-    # match.
-    for endpoint in clients if servers else ():
+    if not servers:
+        return
+    # A client matches a server with mirrored byte counts, give or take the SYN. Only a unique match counts.
+    for endpoint in clients:
         matches = [
             server
             for sent in (endpoint.acked - SYN_BYTES, endpoint.acked)

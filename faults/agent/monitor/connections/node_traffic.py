@@ -97,7 +97,9 @@ class NodeTraffic:
         pairs: set[Pair],
         ports: Mapping[Pair, set[Port]],
     ) -> Iterator[Pair]:
-        """Yield the pairs on which the node has sent a packet. The first call starts counting.
+        """Yield the (sender, receiver) ``pairs`` on which ``node`` has sent a packet.
+
+        The first call for a node starts counting, and adds its packet counters to ``counters``.
 
         Seatrial's own probes do not count. For a pair in ``ports``, only packets from or to those ports
         count.
@@ -112,12 +114,11 @@ class NodeTraffic:
                 )
         versions = {6 if ":" in address else 4 for address in (node.address, *node.others)}
         flows = [decode(flow) for version in versions for flow, _ in counters[node.name].read(version)]
-        peers = [
-            other
-            for other in (*self._nodes, *self._nodes.far.values())
-            if flows and (node.name, other.name) in pairs
-        ]
         own_addresses = _packed_addresses(node)
+        if not flows:
+            return
+        remote_nodes = self._nodes.far.values()
+        peers = [other for other in (*self._nodes, *remote_nodes) if (node.name, other.name) in pairs]
         for peer in peers:
             blocked, peer_addresses = ports.get((node.name, peer.name)), _packed_addresses(peer)
             blocked_local_ports, blocked_peer_ports = (
@@ -147,7 +148,10 @@ def _packed_addresses(node: WatchedNode) -> set[bytes]:
 
 
 def _selectors(*, attempts: bool) -> list[list[bytes]]:
-    """Match UDP datagrams and TCP data except port probes and, with ``attempts``, TCP handshakes."""
+    """Return alternative nftables matches for the nodes' own packets, as opposed to Seatrial's port probes.
+
+    They match UDP datagrams and TCP segments with the PSH flag. With ``attempts``, they also match TCP SYNs.
+    """
     register = nft.REG32_00
 
     def protocol(number: int) -> list[bytes]:
@@ -161,6 +165,7 @@ def _selectors(*, attempts: bool) -> list[list[bytes]]:
     udp = protocol(socket.IPPROTO_UDP)
     handshake = [*tcp_flag(_SYN), nft.load_transport(12, 1, register), nft.differs(register, _NO_TCP_OPTIONS)]
     return [
+        # A datagram whose payload, which follows the 8-byte header, does not start with the probe prefix.
         [*udp, nft.load_transport(8, len(PROBE_PREFIX), register), nft.differs(register, PROBE_PREFIX)],
         # A datagram whose length field shows that it is too short to hold the probe prefix.
         [*udp, nft.load_transport(4, 2, register), nft.between(register, b"\0\0", b"\0\x0b")],

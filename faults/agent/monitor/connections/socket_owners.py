@@ -33,7 +33,7 @@ class Owners:
         self._scanned_at = 0.0
 
     def of(self, nodes: Iterable[WatchedNode], inodes: set[int]) -> Mapping[int, int]:
-        """Return inode → node index for the sockets that belong to a node."""
+        """Return socket inode → index of the owning node, rescanning /proc if ``inodes`` has new sockets."""
         nodes = list(nodes)
         pids = [watched.pids for watched in nodes]
         now = monotonic()
@@ -67,11 +67,14 @@ def processes_of(nodes: Iterable[WatchedNode]) -> list[tuple[str, int]]:
         for watched in nodes
         for pid in (pids_in(watched.group) if watched.group else watched.pids)
     ]
-    # A node without a cgroup or a pid list owns every process in its network namespace.
+    # A node without a cgroup (``group``) or a PID list owns every process in its network namespace, whose
+    # inode is ``identity[1]``.
     node_by_namespace = {
         watched.identity[1]: watched.name for watched in nodes if not watched.group and not watched.pids
     }
-    for name in os.listdir("/proc") if node_by_namespace else ():
+    if not node_by_namespace:
+        return processes
+    for name in os.listdir("/proc"):
         if name.isdecimal():
             with contextlib.suppress(OSError):
                 if (node := node_by_namespace.get(os.stat(f"/proc/{name}/ns/net").st_ino)) is not None:
@@ -101,7 +104,7 @@ def open_socket_inodes(pids: Iterable[int]) -> set[int]:
 def ambiguous_endpoints(
     rows: Iterable[Row], owner: Mapping[int, int], index: Mapping[bytes, int]
 ) -> AmbiguousEndpoints:
-    """Return the endpoints whose address does not identify their node.
+    """Return (address, port) → address ID, for sockets whose source address is not one of their owner's.
 
     ``owner`` maps socket inodes to node indices, and ``index`` maps raw addresses to address IDs.
     """

@@ -24,6 +24,7 @@ from faults.agent.monitor.connections.socket_owners import (
 from faults.agent.monitor.connections.tcp_diag import (
     SHIFT,
     End,
+    Row,
     address_ids,
     address_position,
     closed_rows,
@@ -94,12 +95,13 @@ class Table:
                     edge[1] += acked + peer_stats[1]
         max_idle_ms = None if since is None else (self.at - since) * 1000
         remote_names = set(self.far.values())
-        remote_streams = [
-            [*stream, *stats]
-            for *stream, stats in (self._streams() if remote_names else ())
-            if stream[1] in remote_names
-            and (max_idle_ms is None or stats[0] <= max_idle_ms)  # the peer, and the idle time
-        ]
+        remote_streams: list[list[Any]] = []
+        if remote_names:
+            remote_streams = [
+                [name, peer, port_key, stream_idle_ms, stream_bytes]
+                for name, peer, port_key, (stream_idle_ms, stream_bytes) in self._streams()
+                if peer in remote_names and (max_idle_ms is None or stream_idle_ms <= max_idle_ms)
+            ]
         names = {node_index: node.name for node_index, node in self.nodes.items()}
         return {
             "at": self.at,
@@ -114,16 +116,16 @@ class Table:
         }
 
     def fresh(self) -> dict[End, bool] | None:
-        """Return whether each endpoint is alive, as a cheap check for a change of the graph's edges.
+        """Map each TCP endpoint to whether it has received an ACK within the last ``FRESH_MS``.
 
-        Return None if the graph also depends on unknown or remote peers.
-
-        An endpoint is alive if it received an ACK within ``FRESH_MS``. ``strays`` are the endpoints with an
-        unknown peer, and ``far`` the nodes on other hosts.
+        Comparing two such maps is a cheap check for a change of the peer graph's edges. Return None if that
+        check would not suffice, because the graph also depends on unknown peers or on other hosts.
         """
-        if self.strays or self.far:
+        endpoints_with_unknown_peer, nodes_on_other_hosts = self.strays, self.far
+        if endpoints_with_unknown_peer or nodes_on_other_hosts:
             return None
-        return {end: idle_ms < FRESH_MS for end, (idle_ms, _) in self.ends.items()}
+        stats_by_endpoint = self.ends
+        return {endpoint: idle_ms < FRESH_MS for endpoint, (idle_ms, _) in stats_by_endpoint.items()}
 
     def streams(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
         """Return ``[a, b, key, bytes]`` for each endpoint of the pairs in ``crossing`` (either order).
@@ -138,11 +140,18 @@ class Table:
         )
 
     def _nat_endpoints(self) -> dict[tuple[int, bytes], UnmatchedEndpoint]:
-        """Index the endpoints that may be behind NAT by node and local port, which their peer sees."""
+        """Index the endpoints with an unknown peer (``strays``) by node index and local port.
+
+        Destination NAT preserves the client's port, so the other end of the connection can find them by it.
+        """
         return {(endpoint.node, endpoint.port): endpoint for endpoint in self.strays}
 
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
-        """Return ``[client, server, ports, bytes]`` for the proxied connections of the ``crossing`` pairs."""
+        """Return ``[client, server, ports, bytes]`` for each connection between nodes through a proxy.
+
+        Only the node pairs in ``crossing`` count, in either order. The candidates are ``strays``, the
+        endpoints whose peer address matches no node.
+        """
         listening = {node_index: self.listening.get(node.name, ()) for node_index, node in self.nodes.items()}
         relayed = []
         for client, server in relayed_pairs(self.strays, listening):
@@ -155,7 +164,10 @@ class Table:
         return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
-        """Yield (node, peer, port key, (ms since the last ACK, bytes acknowledged)) for each endpoint."""
+        """Yield (node, peer, port key, (ms since the last ACK, bytes acknowledged)) for each TCP endpoint.
+
+        The peer must be an inspected node or a node on another host (``far``). The key is ``PORT>PORT``.
+        """
         nat_endpoints = self._nat_endpoints()
         for (local_id, port, remote_id, peer_port), stats in self.ends.items():
             peer_index = node_of(remote_id)
@@ -197,7 +209,10 @@ def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
 
 
 def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tuple[str, str]]:
-    """Expand cut blocks into ordered node pairs. Raises Refused for an invalid block index."""
+    """Return the (sender, receiver) pairs that a partition separates. Raises Refused for an invalid index.
+
+    ``blocks`` are groups of node names, and ``cut`` has the (from, to) indexes of the separated groups.
+    """
     try:
         return {
             (sender, receiver)
@@ -215,7 +230,9 @@ def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict
     ports_by_pair: dict[tuple[str, str], set[Port]] = {}
     # A cut is (from block, to block), with a list of ports as a third item if it is port-specific.
     for from_block, to_block, *ports in cut:
-        for sender, receiver in crossing(blocks, [(from_block, to_block)]) if ports else ():
+        if not ports:
+            continue
+        for sender, receiver in crossing(blocks, [(from_block, to_block)]):
             ports_by_pair.setdefault((sender, receiver), set()).update(read_port_references(ports[0]))
     return ports_by_pair
 
@@ -273,7 +290,7 @@ class Sockets:
         self._forget_nodes(frozenset(self._diag_sockets))
 
     def table(self, names: Iterable[str] | None, *, listened_s: float = 0.0) -> Task[Table]:
-        """Read the tables of these nodes (None: all) in time slices. Raises Refused.
+        """Read the TCP socket tables of these nodes (None: all) in time slices. Raises Refused.
 
         ``listened_s`` is the maximum age of cached listening ports.
         """
@@ -285,6 +302,7 @@ class Sockets:
         listening: dict[str, list[int]] = {}
         unmatched: list[UnmatchedEndpoint] = []
         slice_end = at + SLICE_S
+        # Shared namespaces come first: reading the others needs the endpoints that are ambiguous there.
         shared = self._group_by_namespace()
         ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
         selected_ids = {watched.index for watched in selected}
@@ -323,7 +341,8 @@ class Sockets:
                 slice_end = monotonic() + SLICE_S
         node_by_inode: dict[int, str] = {}
         # Find the node that owns each socket, unless no Unix socket is connected.
-        for name, pid in processes_of(chosen) if peer_inodes else ():
+        processes = processes_of(chosen) if peer_inodes else []
+        for name, pid in processes:
             node_by_inode |= dict.fromkeys(open_socket_inodes((pid,)), name)
             if monotonic() >= slice_end:
                 yield None
@@ -349,26 +368,27 @@ class Sockets:
         ids_by_address = address_ids(nodes_by_index.values())
         declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
         closed: set[tuple[str, str | None, int]] = set()
-        # This applies only if there are declared ports, and nodes on other hosts (``far``).
-        for node in self._nodes.select(names) if self._nodes.far and declared else ():
-            for row in (
-                ()
-                if node.lacks_namespace
-                else self._query(node, lambda sock: closed_rows(sock, self._buffer))
-            ):
+        has_remote_nodes = bool(self._nodes.far)
+        if not has_remote_nodes or not declared:
+            return []
+        for node in self._nodes.select(names):
+            time_wait_rows: Iterable[Row] = ()
+            if not node.lacks_namespace:
+                time_wait_rows = self._query(node, lambda sock: closed_rows(sock, self._buffer))
+            for row in time_wait_rows:
                 if unmap_address(row.source) != unmap_address(row.target):  # not over loopback
-                    peer = (
-                        nodes_by_index[node_of(ids_by_address[row.target])].name
-                        if row.target in ids_by_address
-                        else None
-                    )
+                    peer_id = ids_by_address.get(row.target)
+                    peer = None if peer_id is None else nodes_by_index[node_of(peer_id)].name
                     ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
                     closed.update((node.name, peer, port) for port in ports & declared)
             yield None
         return [list(row) for row in closed]
 
     def _group_by_namespace(self) -> dict[tuple[int, int], _SharedNamespace]:
-        """Group the nodes that have an explicit PID list by namespace."""
+        """Group the nodes that have an explicit PID list by network namespace (``identity``).
+
+        Also keep one cache of socket owners for each of these namespaces, and drop the other caches.
+        """
         by_namespace: dict[tuple[int, int], _SharedNamespace] = {}
         for node in self._nodes:
             if node.pids and not node.lacks_namespace:
@@ -382,7 +402,12 @@ class Sockets:
         ids_by_address: Mapping[bytes, int],
         unmatched: list[UnmatchedEndpoint],
     ) -> tuple[AmbiguousEndpoints, dict[End, tuple[int, int]]]:
-        """Read the shared namespaces. Return their ambiguous endpoints, and all their endpoints."""
+        """Read the TCP sockets of namespaces that nodes share, attributing each to the node that owns it.
+
+        Return the endpoints whose address does not identify their node, and the statistics of all endpoints
+        that connect two nodes. Add the endpoints with an unknown peer to ``unmatched``, and each namespace's
+        listening ports to its ``ports``.
+        """
         ambiguous: AmbiguousEndpoints = {}
         rows_and_owners = []
         for identity, shared in namespaces.items():
@@ -412,6 +437,7 @@ class Sockets:
         The connections are added to ``ends``, or to ``unmatched`` if their peer is unknown. The listening
         ports come from a cache if it is recent enough.
         """
+        # A node without a cache entry gets one that is too old.
         read_at, ports = self._listening.get(node.name, (since - 1, set[int]()))
         is_cached = read_at >= since
         if not is_cached:

@@ -198,7 +198,9 @@ def _parse_endpoints(
 ) -> bool:
     """Parse one part of a dump into ``ends``, ``listening`` and ``unmatched``; return True at its end.
 
-    The arguments are those of ``dump``.
+    ``buffer`` holds ``length`` bytes of sock_diag messages from the namespace of the node ``node_index``.
+    ``ends`` gets its connections to other nodes, ``listening`` its listening ports, and ``unmatched`` its
+    connections to unknown addresses. ``ambiguous`` overrides ``address_ids`` for some (address, port).
     """
     unpack_header, unpack_socket, address_id_of = (
         _MESSAGE_HEADER.unpack_from,
@@ -245,7 +247,11 @@ def _parse_endpoints(
 
 
 def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listening: set[int]) -> bool:
-    """Parse one part of a dump into ``socket_rows`` and ``listening``; return True at its end."""
+    """Parse ``length`` bytes of a sock_diag TCP dump, and return whether they end the dump.
+
+    Add the ports of listening sockets to ``listening``, and all other sockets to ``socket_rows``. Each
+    message has a 16-byte netlink header.
+    """
     offset, info_offset = 0, 0
     while offset < length:
         size, kind = _MESSAGE_HEADER.unpack_from(buffer, offset)
@@ -258,12 +264,10 @@ def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listenin
             listening.add(int.from_bytes(port, "big"))
         else:
             info_offset = _find_tcp_info(buffer, offset, size, info_offset)
-            *ack_stats, received = (
+            idle_ms, acked, received = (
                 _FLOW.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET) if info_offset else (0, 0, 0)
             )
-            socket_rows.append(
-                Row(source, port, target, peer_port, inode, (ack_stats[0], ack_stats[1]), received)
-            )
+            socket_rows.append(Row(source, port, target, peer_port, inode, (idle_ms, acked), received))
         # Messages are aligned to 4 bytes.
         offset += size + 3 & ~3
     return False
@@ -271,12 +275,17 @@ def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listenin
 
 def _decode_error(buffer: bytearray, offset: int) -> OSError:
     """Return the error that the netlink error message at ``offset`` reports."""
+    # A negative errno follows the 16-byte message header.
     code = -struct.unpack_from("=i", buffer, offset + 16)[0]
     return OSError(code or errno.EIO, os.strerror(code or errno.EIO))
 
 
 def _find_tcp_info(buffer: bytearray, offset: int, size: int, guess: int) -> int:
-    """Return the position of tcp_info relative to ``offset``, or 0 if absent. Try ``guess`` first."""
+    """Return the position of tcp_info in the sock_diag message of ``size`` bytes at ``offset``; 0 if absent.
+
+    Try ``guess``, its position in an earlier message, before scanning the attributes. Each attribute starts
+    with a 4-byte header (length, type), and is padded to a multiple of 4 bytes.
+    """
     unpack = _ATTRIBUTE.unpack_from
     if guess and guess + _MIN_INFO_BYTES <= size + 4:
         length, kind = unpack(buffer, offset + guess - 4)

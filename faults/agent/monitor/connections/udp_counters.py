@@ -79,7 +79,10 @@ class UdpCounters:
         self._nft = nft.Nft()
 
     def read(self, version: int) -> list[tuple[bytes, bytes]]:
-        """Return the key and big-endian packet count of each flow. The first call starts counting."""
+        """Return the key and big-endian packet count of each flow of this IP ``version`` (4 or 6).
+
+        The first call for a version starts counting.
+        """
         if version not in self._versions:
             self._nft.commit(self._commands(version))
             self._versions.add(version)
@@ -98,7 +101,8 @@ class UdpCounters:
     def _commands(self, version: int) -> list[bytes]:
         """Build the table that counts the packets of one IP version by addresses and ports."""
         family, address_type, source_offset, address_size = _VERSIONS[version]
-        # Both ports are one 32-bit value.
+        # The key's type and length. It concatenates both addresses and a 32-bit value that holds both ports.
+        # nftables encodes a concatenation with 6 bits for each part's type.
         key_type = (
             address_type << 12 | address_type << 6 | nft.TYPE_MARK,
             2 * address_size + 4,
@@ -109,6 +113,7 @@ class UdpCounters:
             nft.load_network(source_offset + start, address_size, register + start // 4)
             for start in (0, address_size)
         )
+        # Byte 9 of an IPv4 header is the protocol.
         match_udp = (
             nft.load_network(9, 1, register) if version == 4 else nft.load_meta(nft.META_L4PROTO, register),
             nft.same(register, bytes([socket.IPPROTO_UDP])),

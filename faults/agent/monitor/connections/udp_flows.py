@@ -84,7 +84,11 @@ class UdpFlows:
                     pool.submit(self._namespaces.popitem()[1].counters.close)
 
     def detect(self, table: Table) -> Task[None]:
-        """In automatic mode, start counting if a node has a UDP socket and no two nodes use TCP."""
+        """In automatic mode, start counting UDP packets if a node has a UDP socket and no two nodes use TCP.
+
+        ``table`` is the current TCP socket table. A change of its listening ports also makes all flows be
+        attributed again.
+        """
         if self._automatic and table.listening != self._listening:
             self._listening = table.listening
             self.forget_addresses()
@@ -115,8 +119,9 @@ class UdpFlows:
         yield from self.unidentified.poll()
         names_by_namespace: dict[tuple[int, int], list[str]] = {}
         # While counting is on, group the nodes by network namespace (``identity``).
-        for node in self._nodes if self._counting else ():
-            names_by_namespace.setdefault(node.identity, []).append(node.name)
+        if self._counting:
+            for node in self._nodes:
+                names_by_namespace.setdefault(node.identity, []).append(node.name)
         slice_end = monotonic() + SLICE_S
         for node_names in names_by_namespace.values():
             for name in node_names:
@@ -137,8 +142,9 @@ class UdpFlows:
         """Return a sample's ``udp``: node → its senders since the last report, or why they are unknown."""
         problems = self._ambiguous | self._errors
         report = {name: problems.get(name) or list(senders) for name, senders in self._senders.items()}
-        for node in self._nodes if self._counting else ():
-            report.setdefault(node.name, f"the UDP counters of {node.name} were not read in time")
+        if self._counting:
+            for node in self._nodes:
+                report.setdefault(node.name, f"the UDP counters of {node.name} were not read in time")
         self._senders, self._errors = {}, {}
         return report
 
@@ -174,6 +180,7 @@ class UdpFlows:
             6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)
         }:
             packets.update(namespace.counters.read(version))
+        # Identify the nodes of new flows, and forget the flows that have expired.
         if namespace.flows.keys() != packets.keys():
             previous_flows = namespace.flows
             namespace.flows = {
@@ -182,13 +189,18 @@ class UdpFlows:
                 else self._attribute(flow_key, nodes)
                 for flow_key in packets
             }
+        # These are the flows whose packet count has changed. ``peering`` ones pass the port filter.
         for key, _ in packets.items() - namespace.packets.items():
             if (flow := namespace.flows[key]) and flow.peering:
                 self._senders[flow.target].add(flow.source)
         namespace.packets = packets
 
     def _attribute(self, key: bytes, receivers: list[WatchedNode]) -> _Flow | None:
-        """Identify the sender and receiver of a flow. Return None unless it connects exactly two nodes."""
+        """Identify the sender and receiver of a UDP flow. Return None unless it connects exactly two nodes.
+
+        ``key`` encodes the flow's addresses and ports. ``receivers`` are the nodes of the namespace in which
+        it was counted. Flows of Seatrial's own probes are ignored.
+        """
         source_address, address, source_port, port = decode(key)
         sources = self._owners_of(source_address, source_port)
         targets = [node for node in self._owners_of(address, port) if node in receivers]
@@ -197,6 +209,7 @@ class UdpFlows:
             return None
         source, target = sources[0].name, targets[0].name
         end_ports = [(self._nodes.ports_of(node.name), used) for node, used in ends]
+        # In a shared namespace, a flow to a node with declared ports must use a declared port at one end.
         if (
             targets[0].shared
             and self._nodes.ports_of(target)
@@ -221,7 +234,11 @@ class UdpFlows:
         return _Flow(source, target, f"{source_port}>{port} udp", peering)
 
     def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
-        """Mark a node's traffic as ambiguous if the node seems to use more than one protocol."""
+        """Mark a node's UDP traffic as ambiguous if this incoming flow may be only peer discovery.
+
+        That is so if the node also listens on the flow's port with TCP, or if the flow shares no port with
+        the first flow that the node received, which suggests a second protocol.
+        """
         first_ports = self._first_ports.setdefault(node, (source_port, port))
         if port in self._listening.get(node, ()):
             self._ambiguous[node] = (

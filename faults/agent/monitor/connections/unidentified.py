@@ -16,11 +16,12 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
     A row is ``[node, "in" or "out", server port, client port, remote address in hex, bytes acknowledged,
     bytes received]``.
     """
-    # ``strays`` are the endpoints whose remote address matches no node.
-    ends = {(end.node, end.port, end.peer_port) for end in table.strays}
+    unknown_peer_endpoints, nodes_on_other_hosts = table.strays, table.far
+    if not nodes_on_other_hosts:
+        return []
+    ends = {(end.node, end.port, end.peer_port) for end in unknown_peer_endpoints}
     rows = []
-    # Without nodes on other hosts (``far``), there is nothing to report.
-    for end in table.strays if table.far else ():
+    for end in unknown_peer_endpoints:
         if end.port != end.peer_port and (end.node, end.peer_port, end.port) in ends:
             continue  # the node is connected to itself
         name = table.nodes[end.node].name

@@ -55,7 +55,7 @@ class UnidentifiedFlows:
         for node, state in self._watched():
             if monotonic() >= state.next_poll:
                 with contextlib.suppress(OSError, Refused):  # ``report`` returns lasting errors
-                    self._read(node, state, set())
+                    self._read(node, state, peers_across_cut=set())
                 yield None
 
     def report(
@@ -73,6 +73,7 @@ class UnidentifiedFlows:
             peers_across_cut = {name for pair in crossing if node.name in pair for name in pair} - {node.name}
             try:
                 rows = self._read(node, state, peers_across_cut)
+                # Items 2 and 3 of a row are its destination and source ports.
                 flows += [row for row in rows if blocked is None or row[2] in blocked or row[3] in blocked]
             except (OSError, Refused) as error:
                 errors.append([node.name, str(error)])
@@ -86,8 +87,10 @@ class UnidentifiedFlows:
 
     def _watched(self) -> Iterator[tuple[WatchedNode, _NodeState]]:
         """Yield each local node that has a namespace, with its state, if counting applies to it."""
-        # Counting applies only if there are nodes on other hosts (``far``).
-        for node in list(self._nodes) if self._nodes.far else ():
+        nodes_on_other_hosts = self._nodes.far
+        if not nodes_on_other_hosts:
+            return
+        for node in list(self._nodes):
             # Nodes and settings may change while the caller yields to the event loop.
             if self.enabled and node in iter(self._nodes) and not node.lacks_namespace:
                 yield node, self._states.setdefault(node.name, _NodeState())
@@ -106,9 +109,10 @@ class UnidentifiedFlows:
                 for socket_inode, bound_port in bound_ports().items()
                 if not self._is_ignored(node, bound_port)
             }
-        owners = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
+        # In a shared namespace, only the sockets of the node's processes are its own; otherwise all are.
+        own_inodes = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
         declared = self._nodes.ports_of(node.name).values()
-        return {port for inode, port in ports.items() if inode in owners or port in declared}
+        return {port for inode, port in ports.items() if inode in own_inodes or port in declared}
 
     def _is_ignored(self, node: WatchedNode, port: int) -> bool:
         """Return whether a port is one of Seatrial's probe ports, or an undeclared system service's."""
@@ -151,8 +155,9 @@ class UnidentifiedFlows:
         self, node: WatchedNode, state: _NodeState, direction: str
     ) -> Iterator[tuple[bytes, bytes, int, int, int]]:
         """Yield the decoded key and packet count of each flow that could be with another host's node."""
-        # Read both IP versions, unless counting has not started.
-        for version in (4, 6) if state.counters else ():
+        if not state.counters:  # counting has not started
+            return
+        for version in (4, 6):
             for key, packets in state.counters[direction].read(version):
                 source, target, source_port, port = decode(key)
                 address = ip_address(target)

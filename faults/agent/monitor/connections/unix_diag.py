@@ -47,6 +47,7 @@ def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
         size, kind = _HEAD.unpack_from(buffer, offset)
         if kind in (_DONE, _ERROR):
             return False
+        # A message has a 16-byte netlink header, a 16-byte unix_diag_msg, and attributes padded to 4 bytes.
         (inode,) = _SOCKET.unpack_from(buffer, offset + 16)
         position, has_name, peer = offset + 32, False, None
         while position + _ATTRIBUTE.size <= offset + size:

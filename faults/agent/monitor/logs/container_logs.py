@@ -68,22 +68,25 @@ def read(line: bytes) -> Entry:
     cri = _CRI.match(line)
     if cri:
         return Entry(
-            cri[1].decode(), line[cri.end() :], cri[2] == b"F", line[: cri.start(1) - 1].decode("latin-1")
+            stream=cri[1].decode(),
+            text=line[cri.end() :],
+            ends=cri[2] == b"F",
+            stamp=line[: cri.start(1) - 1].decode("latin-1"),
         )
     if line.startswith(b'{"log":"') and b'","stream":"std' in line:
         try:
             docker_entry = json.loads(line)
             text = str(docker_entry["log"]).encode("utf-8", "replace")
         except ValueError:
-            return Entry("", line, True)
+            return Entry(stream="", text=line, ends=True)
         ends_line = text.endswith(b"\n") or len(text) < DOCKER_PIECE
         return Entry(
-            str(docker_entry.get("stream", "")),
-            text.rstrip(b"\n"),
-            ends_line,
-            str(docker_entry.get("time", "")),
+            stream=str(docker_entry.get("stream", "")),
+            text=text.rstrip(b"\n"),
+            ends=ends_line,
+            stamp=str(docker_entry.get("time", "")),
         )
-    return Entry("", line, True)
+    return Entry(stream="", text=line, ends=True)
 
 
 def resolve_symlinks(path: str) -> str:
@@ -95,6 +98,7 @@ def resolve_symlinks(path: str) -> str:
     match = _ROOT.fullmatch(path)
     if match is None:
         return path
+    # ``pending_names`` is a stack of the path components that remain to be resolved.
     root, pending_names, resolved = match[1], match[2].split("/")[::-1], ""
     symlink_count = 0
     while pending_names:
@@ -124,6 +128,7 @@ def files(path: str) -> list[str]:
     folder, _, _ = path.partition("*")
     folder = folder.rpartition("/")[0]
     paths = glob(resolve_symlinks(folder) + path[len(folder) :])
+    # Shorter names come first, so that 9.log precedes 10.log.
     return [resolve_symlinks(file) for file in sorted(paths, key=lambda name: (len(name), name))]
 
 

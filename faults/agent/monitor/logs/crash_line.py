@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 
@@ -22,7 +23,10 @@ _MAX_CHARS = 300
 def crash_line(path: str, start: int = 0) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
     size = container_logs.size(path)
-    byte_budget, data = min(_TAIL_BYTES, size - start if 0 <= start <= size else size), b""
+    # If ``start`` lies outside the log, as after a truncation, the whole log counts as new.
+    new_bytes = size - start if 0 <= start <= size else size
+    byte_budget, data = min(_TAIL_BYTES, new_bytes), b""
+    # The log may consist of several files. Collect its tail from the newest backwards.
     for file in reversed(container_logs.files(path)):
         if length := min(byte_budget - len(data), container_logs.size_of(file)):
             data = _tail(file, length) + data
@@ -34,7 +38,7 @@ def _tail(path: str, size: int) -> bytes:
     """Return the last ``size`` bytes of a file, or nothing if it cannot be read."""
     try:
         with open(path, "rb") as file:
-            file.seek(-size, 2)
+            file.seek(-size, os.SEEK_END)
             return file.read(size)
     except OSError:
         return b""

@@ -53,13 +53,19 @@ class Pattern:
     """
 
     def __init__(self, source: str, *, facts: bool = False, ids: bool = False) -> None:
+        """Compile the regular expression ``source``, and prepare the faster searches that it allows.
+
+        ``facts`` and ``ids`` mean that its groups capture fact values or message IDs.
+        """
         self.facts, self.ids = facts, ids
         self.regex = re.compile(source)
         if not (facts or ids):  # a leading .* matches the same lines, in quadratic time
             self.regex = re.compile(_LEADING_WILDCARD.sub(r"\1", source))
+        # This rules out a whole block of lines with one search, where the pattern permits that.
         self._multiline_regex = (
             None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
         )
+        # A pattern without operators is unescaped, for a plain substring search.
         self.literal = re.sub(r"\\(\W)", r"\1", source) if _LITERAL.fullmatch(source) else None
         self.raw = bool(re.search(r"\x1b|\\(x1b|033|u001b|r)|\\\[[\d;]+m", source, re.IGNORECASE))
         """Whether the pattern itself contains colour codes or a carriage return."""
@@ -74,9 +80,14 @@ class Pattern:
         return list(filter(self.regex.search, text.split("\n")))
 
     def excerpt(self, line: str) -> str:
-        """Shorten a matching line. Facts keep the whole match, because the runner extracts the groups."""
+        """Shorten a matching line for an event.
+
+        If the pattern captures ``facts``, allow extra characters up to the end of the match, because the
+        runner extracts the groups from the shortened line.
+        """
         match = self.regex.search(line) if self.facts and len(line) > _EXCERPT_CHARS else None
-        return excerpt(line, _EXCERPT_CHARS + (min(match.end(), _OVERLAP) if match else 0))
+        extra_chars = min(match.end(), _OVERLAP) if match else 0
+        return excerpt(line, _EXCERPT_CHARS + extra_chars)
 
 
 def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
@@ -123,7 +134,10 @@ def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str,
 
 @contextmanager
 def _cpu_limit() -> Iterator[None]:
-    """Interrupt a search with TimeoutError: heartbeats and samples share this thread."""
+    """Raise TimeoutError in a search that exceeds its CPU time, since heartbeats and samples wait for it.
+
+    Only the main thread can handle the timer's signal, so other threads have no limit.
+    """
     if threading.current_thread() is not threading.main_thread():
         yield
         return
@@ -163,7 +177,11 @@ class Splitter:
         """Lines that the runtime continues in a later entry."""
 
     def feed(self, data: bytes, written: Interval) -> Iterator[Block]:
-        """Yield the lines that ``data`` completes."""
+        """Yield the lines that ``data`` completes, and keep its unfinished last line for the next call.
+
+        ``written`` is the interval in which the data was written. Lines that may be a container runtime's
+        entries are unwrapped one by one; other lines are yielded as one block.
+        """
         if self._partial_line.text and b"\n" in data:
             line_end, _, data = data.partition(b"\n")
             finished, self._partial_line = self._partial_line, _PartialLine()
@@ -172,14 +190,17 @@ class Splitter:
         lines, newline, rest = data.rpartition(b"\n")
         if container_logs.may_be_framed(lines):
             for line in lines.split(b"\n"):
-                yield from self._feed_line(line, written, set())
+                yield from self._feed_line(line, written, matched=set())
         elif newline:
-            yield Block(lines, written, set())
+            yield Block(lines, written, matched=set())
         if rest:
             yield from _extend_partial(self._partial_line, rest, written)
 
     def _feed_line(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
-        """Unwrap one line of the file, and yield its text unless a later runtime entry continues it."""
+        """Unwrap one line of the file, and yield its text unless a later runtime entry continues it.
+
+        ``matched`` names the patterns that were already reported for this line.
+        """
         entry = container_logs.read(line)
         if not entry.ends:
             yield from _extend_partial(
@@ -202,6 +223,7 @@ class Splitter:
             written = partial.unsearched
             if written and written.start <= before:
                 partial.unsearched = None
+                # Only the file's own last line may still have a container runtime's framing.
                 text = (
                     container_logs.read(partial.text).text if partial is self._partial_line else partial.text
                 )

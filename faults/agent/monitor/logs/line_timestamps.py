@@ -34,13 +34,17 @@ def timestamp_of(line: str, before: int) -> Timestamp | None:
     That is the first time of day or Unix time ahead of the position ``before``, or else one of the
     ``FIELDS``. Other times in a line may describe the message, such as a block's timestamp.
     """
+    # Outside JSON, look in the line's plain-text prefix, which ends at the first structured field.
     if not line.lstrip().startswith("{"):
         prefix = re.split(r"[={]", line[: min(before, _PREFIX_CHARS)], maxsplit=1)[0]
         if (match := _TIME.search(line, 0, 2 * _PREFIX_CHARS)) and match.start() < len(prefix):
             return _timestamp(match)
     if len(line) > _MAX_STRUCTURED_CHARS:
         return None
-    return next(map(_timestamp, filter(None, map(_TIME.search, _field_values(line)))), None)
+    for field_value in _field_values(line):
+        if field_match := _TIME.search(field_value):
+            return _timestamp(field_match)
+    return None
 
 
 def nearest(seconds: float) -> float:
@@ -63,13 +67,17 @@ def _field_values(line: str) -> Iterator[str]:
 
 
 def _timestamp(match: re.Match[str]) -> Timestamp:
-    """Convert a match of ``_TIME``: a time of day, a Unix time, or a Unix time in scientific notation."""
+    """Convert a match of ``_TIME``: a time of day, a Unix time, or a Unix time in scientific notation.
+
+    The seconds are taken modulo ``ZONE_STEP_S``, which makes the hour, date and time zone irrelevant. The
+    fraction is cut to microseconds.
+    """
     if match["minute"]:
         whole_seconds, fraction = 60 * int(match["minute"]) + int(match["second"]), match["fraction"]
     elif match["unix"]:
         whole_seconds, fraction = int(match["unix"]), match["decimals"] or match["subunits"]
     else:
         digits = match["mantissa"].replace(".", "")
-        whole_seconds, fraction = int(digits[:10]), digits[10:]
+        whole_seconds, fraction = int(digits[:10]), digits[10:]  # a Unix time has ten whole digits
     fraction = (fraction or "")[:6].rstrip("0")
     return Timestamp(whole_seconds % ZONE_STEP_S + float(f"0.{fraction}"), len(fraction))

@@ -29,7 +29,7 @@ class LogExcerpt:
         The log's first lines are kept until ``_first_limit`` bytes are used. Later lines go to a sliding
         window of twice that size.
         """
-        if len(lines) > self._first_limit:
+        if len(lines) > self._first_limit:  # keep only the last whole lines that fit
             lines = lines[-self._first_limit - 1 :].partition(b"\n")[2]
         size = len(lines) + _ENTRY_BYTES
         if not self._latest and self._first_size + size <= self._first_limit:
@@ -42,7 +42,10 @@ class LogExcerpt:
             self._latest_size -= len(self._latest.popleft()[1]) + _ENTRY_BYTES
 
     def entries(self, now: float) -> list[dict[str, Any]]:
-        """Return the lines, with the greatest and least age in seconds that they can have."""
+        """Return the kept blocks of lines, each with its greatest and least possible age in seconds.
+
+        ``written`` is the (start, end) of the interval in which a block was written.
+        """
         return [
             {
                 "ages": [round(now - max(bound, 0.0), 3) for bound in written],

@@ -64,6 +64,7 @@ class Matches:
             self._emit_line(node, name, pattern.excerpt(line), written)
         if len(lines) == len(unbatched):
             return
+        # Start a new batch if these lines were written more than ``_BATCH_S`` after the batch's first.
         if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
             self._send_batch(key)
         if key not in self._batches:
@@ -89,7 +90,8 @@ class Matches:
                 self._emit_line(node, name, pattern.excerpt(match.string), written)
                 continue
             key = node, name, tuple(group is None for group in last_values)
-            skipped = self._delayed_facts.pop(key, None) is not None  # keep the order of writing
+            # Removing a superseded line, instead of overwriting it, keeps the lines in the order written.
+            skipped = self._delayed_facts.pop(key, None) is not None
             self._delayed_facts[key] = pattern.excerpt(match.string), written, skipped
 
     def _add_ids(
@@ -111,7 +113,11 @@ class Matches:
     def _timestamp_fields(
         self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float
     ) -> dict[str, Any]:
-        """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``."""
+        """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``.
+
+        ``key`` is (node, pattern), and each of ``lines`` is (text, position of its message ID). Return no
+        fields if no line has a timestamp, or if the timestamps of this key have so far been too coarse.
+        """
         stamps = [timestamp_of(line, position) for line, position in lines]
         self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in stamps if stamp)])
         if self._decimals[key] < MIN_DECIMALS or not any(stamps):
@@ -123,7 +129,10 @@ class Matches:
         }
 
     def _wall_offset(self) -> float:
-        """Return the wall clock minus the monotonic one. Preemption between the readings only lowers it."""
+        """Return the wall clock minus the monotonic clock, in seconds.
+
+        Preemption between the two readings only lowers the difference, so take the larger of two attempts.
+        """
         return max(time.clock_gettime(time.CLOCK_REALTIME) - self._clock() for _ in range(2))
 
     def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
@@ -134,7 +143,10 @@ class Matches:
         )
 
     def flush_facts(self) -> None:
-        """Send the latest line of a flood for each combination of facts that its lines provide."""
+        """Send the fact lines that rate limiting has delayed: the latest for each set of captured groups.
+
+        ``skipped`` reports that a line has replaced earlier ones, which were never sent.
+        """
         for (node, name, _), (text, written, skipped) in self._delayed_facts.items():
             self._emit_line(node, name, text, written, skipped=skipped)
         self._delayed_facts.clear()
@@ -156,6 +168,7 @@ class Matches:
     def _send_batch(self, key: tuple[str, str]) -> None:
         """Emit one event for the batched lines of a (node, pattern), with their count and time range."""
         batch = self._batches.pop(key)
+        # The intervals in which the first and the last line were written.
         first, last = batch.first, batch.last
         widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
         self._emit_line(

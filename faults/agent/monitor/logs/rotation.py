@@ -87,7 +87,10 @@ class _File:
             return True
 
     def continues(self, other: _File) -> bool:
-        """Check that this file has the bytes already read from ``other``, as far as it is long enough."""
+        """Return whether this file has the bytes already read from ``other``, as far as it is long enough.
+
+        Only two samples are compared: the first bytes (``head``), and the last bytes read (``tail``).
+        """
         fingerprints = ((other.head, 0), (other.tail, other.offset - len(other.tail)))
         return all(
             expected.startswith(os.pread(self.fd, len(expected), offset)) for expected, offset in fingerprints
@@ -95,12 +98,13 @@ class _File:
 
     def read(self) -> tuple[bytes, Interval] | None:
         """Return the next chunk and its write interval; None if truncated since the last poll."""
-        part_end, written = self.marks[0]
+        part_end, written = self.marks[0]  # the oldest unread part of the file
         # Reread the bytes before the offset: if they have changed, the file was truncated and has regrown.
         overlap = len(self.tail)
         data = os.pread(self.fd, overlap + min(_CHUNK, part_end - self.offset), self.offset - overlap)
         if len(data) <= overlap or not data.startswith(self.tail):
             return None
+        # Keep the last bytes read and the file's first bytes, to detect later truncations.
         self.tail, data = data[-_FINGERPRINT:], data[overlap:]
         self.head += data[: _FINGERPRINT - len(self.head)]
         self.offset += len(data)
@@ -126,17 +130,17 @@ class NodeLog:
         self._orphaned_lines: list[Block] = []
 
     def move(self, path: str, existing: str) -> None:
-        """Follow the log at another path.
+        """Follow the log at another path. An empty path stops looking for new files.
 
-        Its existing content is skipped (``end``), has no write time (``undated``), or counts as written now.
-
-        The argument ``existing`` selects between these three cases.
+        ``existing`` selects what happens to the content that is already there: ``end`` skips it, ``undated``
+        reads it without a known write time, and any other value reads it as written now.
         """
         self.path, self.found = path, False
         self._current_files, self._accounted = {}, {}
         started_at = self._clock()
-        for name in container_logs.files(path) if path else ():
-            self._new_siblings(name)
+        names = container_logs.files(path) if path else []
+        for name in names:
+            self._new_siblings(name)  # the first call records the existing rotated files as needing no read
             with contextlib.suppress(OSError):
                 file = self._open(name)
                 if file and existing == "end":
@@ -168,31 +172,37 @@ class NodeLog:
     def _poll(self, file: _File) -> None:
         """Record a file's new size, after handling any truncation since the last poll."""
         previous_status, file.status = file.status, os.fstat(file.fd)
+        # A file is settled if it has not changed since the previous poll.
         was_settled, file.settled = file.settled, _version(previous_status) == _version(file.status)
         if file.settled:
             return
         written = Interval(self._polled_at, self._clock())
+        # The file was truncated if it has shrunk, or no longer has the bytes that were read from it.
         truncated = file.status.st_size < file.size or not file.continues(file)
         # An empty file that was modified has been written and emptied, unless a truncation is just ending.
         self._recover(file, written, truncated=truncated or (was_settled and file.status.st_size == 0))
         file.mark(written)
 
     def _recover(self, file: _File, written: Interval, *, truncated: bool) -> None:
-        """Handle copytruncate: continue in the copy, and read the original from its start."""
+        """Handle a copytruncate rotation: continue in the copy, and read the original from its start.
+
+        ``truncated`` means that a truncation is already known; otherwise only a copy can reveal one.
+        ``written`` is the interval since the last poll. Any truncation is reported as a possible loss.
+        """
         copy = self._find_copy(file, truncated=truncated)
         if copy is None and not truncated:
             return
-        unread_interval = Interval(file.marks[0][1].start if file.marks else written.start, written.end)
+        # ``marks[0]`` is the file's oldest unread part, as (end offset, write interval).
+        unread_since = file.marks[0][1].start if file.marks else written.start
+        unread_interval = Interval(unread_since, written.end)
         if copy is None:
             self._orphaned_lines += file.splitter.flush(_NEVER)
             self._report_loss(unread_interval, "truncated")
         else:
             copy_size = copy.status.st_size
             # The copy accounts for the lost bytes only if it is recent and holds all that were polled.
-            is_recent = (
-                time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
-                <= written.end - written.start + _COPY_AGE_S
-            )
+            copy_age_s = time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
+            is_recent = copy_age_s <= written.end - written.start + _COPY_AGE_S
             is_complete = is_recent and (not file.marks or copy_size >= file.size)
             self._report_loss(unread_interval, "copied" if is_complete else "truncated")
             self._continue_in_copy(file, copy, written)
@@ -202,6 +212,8 @@ class NodeLog:
         """Move the read position and the unread parts of a truncated file to its rotated copy."""
         copy.offset = copy.size = file.offset
         copy.tail, copy.splitter = file.tail, file.splitter
+        # Carry over the unread parts (``marks``), as far as the copy has them. Its remaining bytes were
+        # written since the last poll, in the interval ``written``.
         for part_end, part_written in (*file.marks, (copy.status.st_size, written)):
             if min(part_end, copy.status.st_size) > copy.size:
                 copy.size = min(part_end, copy.status.st_size)
@@ -213,9 +225,13 @@ class NodeLog:
             self._report_loss(written, "truncated")  # rotated more than once between two polls
 
     def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
-        """Open the rotated copy that holds what was read from ``file``, or return None."""
-        # A file that was rotated by renaming has no copy.
-        for name, _ in () if file.is_renamed() else self._new_siblings(file.path):
+        """Open the rotated copy that holds what was read from ``file``, or return None.
+
+        Unless ``file`` is known to be ``truncated``, the copy's unread bytes must also differ from its own.
+        """
+        if file.is_renamed():  # a file that was rotated by renaming has no copy
+            return None
+        for name, _ in self._new_siblings(file.path):
             try:
                 copy = _File(name)
             except OSError:
@@ -254,6 +270,8 @@ class NodeLog:
         """List the rotated files of a path that appeared since it was first seen, oldest first."""
         siblings = [(name, status) for name, status in _siblings(path) if name not in self._reserved]
         versions = {_version(status) for _, status in siblings}
+        # Accounted versions need no reading: at first all existing ones, later also those that were read.
+        # Versions that no longer exist are forgotten.
         accounted = self._accounted[path] = self._accounted.get(path, versions) & versions
         open_files = {_identity(file.status) for file in self._files if file.path}
         new = [
@@ -290,6 +308,7 @@ class NodeLog:
     def _fail(self, file: _File) -> None:
         """Report a file as unreadable, and close it."""
         self._report_loss(Interval(self.read_until(), self._clock()), "unreadable")
+        # The log counts as absent if this was a current file, as opposed to a rotated one.
         self.found = self.found and _identity(file.status) not in self._current_files.values()
         self._close(file)
 
@@ -299,7 +318,8 @@ class NodeLog:
         return any(file.marks for file in self._files)
 
     def read(self) -> Iterator[Block]:
-        """Yield the lines of the oldest unread chunk."""
+        """Yield the lines of the oldest unread chunk, or none if its file was truncated or is unreadable."""
+        # ``marks[0]`` is a file's oldest unread part, as (end offset, write interval).
         file = min(
             (candidate for candidate in self._files if candidate.marks),
             key=lambda candidate: candidate.marks[0][1].start,
@@ -309,7 +329,7 @@ class NodeLog:
             return
         try:
             chunk = file.read()
-            if chunk is None:
+            if chunk is None:  # truncated since the last poll
                 file.status = os.fstat(file.fd)
                 written = Interval(self._polled_at, self._clock())
                 self._recover(file, written, truncated=True)

@@ -89,7 +89,10 @@ class Tail:
             log.poll()
 
     def read(self, limit_s: float = float("inf")) -> Task[float]:
-        """Search everything written so far, for at most ``limit_s``; return the time that was reached."""
+        """Search everything that the logs contain now, for at most ``limit_s`` seconds.
+
+        Return the time up to which they were searched: the start of this call, unless a backlog remains.
+        """
         at = self._clock()
         self.poll()
         yield from self._read(at, at + limit_s)
@@ -103,9 +106,11 @@ class Tail:
         reported_at = float("-inf")
         while self._logs:
             round_start = self._clock()
-            next_round_at = round_start + min(max(POLL_S, _POLL_PER_LOG_S * len(self._logs)), SLOWEST_POLL_S)
+            # The more logs there are, the less often they are polled.
+            interval_s = min(max(POLL_S, _POLL_PER_LOG_S * len(self._logs)), SLOWEST_POLL_S)
+            next_round_at = round_start + interval_s
             for node in list(self._logs):
-                if node in self._logs:
+                if node in self._logs:  # it may have been dropped while this task yielded
                     self._logs[node].poll()
                 yield from self._yield_if_due()
             yield from self._read(round_start, next_round_at)
@@ -117,7 +122,10 @@ class Tail:
         self._running = False
 
     def _read(self, written_until: float, deadline: float) -> Task[None]:
-        """Read one chunk of each log in turn, so that a busy log does not hold up the others."""
+        """Search what the logs received up to the time ``written_until``, stopping early at ``deadline``.
+
+        Read one chunk of each log in turn, so that a busy log does not hold up the others.
+        """
         unread_logs = list(self._logs.items())
         while unread_logs:
             for node, log in unread_logs:

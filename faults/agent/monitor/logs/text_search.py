@@ -31,13 +31,15 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
     sizes = [container_logs.size_of(file_path) for file_path in paths]
     start = start if start <= sum(sizes) else 0
     # Offsets count through all the files, as if they were concatenated.
-    slice_end, file_start = monotonic() + SLICE_S, 0
+    slice_end, file_end = monotonic() + SLICE_S, 0
     for file_path, size in zip(paths, sizes):
-        # Files that end before ``start`` have already been searched, and are skipped.
-        start = max(start, file_start) if file_start + size > start else start
-        for lines, is_terminated in (
-            _blocks(file_path, start - file_start) if file_start + size > start else ()
-        ):
+        file_start, file_end = file_end, file_end + size
+        if file_end <= start:  # this file has already been searched
+            continue
+        start = max(start, file_start)
+        if not size:
+            continue
+        for lines, is_terminated in _blocks(file_path, start - file_start):
             if _contains(lines, text):
                 return {"found": True, "read": start, "last": _last_line(paths)}
             # An unterminated last line is searched again next time.
@@ -45,7 +47,6 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
             if monotonic() >= slice_end:
                 yield None
                 slice_end = monotonic() + SLICE_S
-        file_start += size
     return {"found": False, "read": start, "last": _last_line(paths)}
 
 
@@ -81,7 +82,10 @@ def _blocks(path: str, start: int) -> Iterator[tuple[bytes, bool]]:
 
 
 def _contains(lines: bytes, text: str) -> bool:
-    """Return whether any of these lines contains the text."""
+    """Return whether any of these log lines contains the text, ignoring a container runtime's framing.
+
+    For speed, only the lines whose raw bytes contain the text, plain or JSON-escaped, are parsed at first.
+    """
     plain = text.encode()
     for encoding in dict.fromkeys((plain, *_json_encodings(text))):
         offset = lines.find(encoding)

@@ -108,6 +108,7 @@ class _Server:
             if len(data) > _HEADER.size:
                 query_id, *_ = _HEADER.unpack_from(data)
                 self._sock.sendto(
+                    # The header ends with the section counts: one question, and no records.
                     _HEADER.pack(query_id, _FLAG_RESPONSE | _FLAG_RECURSION, 1, 0, 0, 0)
                     + data[_HEADER.size :],
                     client,
@@ -150,12 +151,12 @@ class _DnsQuery:
         self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._on_readable())
         self._timers = [
             *(self._loop.at(now + timeout * i / _TRIES, self._send) for i in range(_TRIES)),
-            self._loop.at(now + timeout, lambda: self._end(False, self._failure)),
+            self._loop.at(now + timeout, lambda: self._end(answered=False, why=self._failure)),
         ]
 
     def _send(self) -> None:
         """Send the query once. An error is remembered as the reason to report at the timeout."""
-        header = _HEADER.pack(self._query_id, _FLAG_RECURSION, 1, 0, 0, 0)
+        header = _HEADER.pack(self._query_id, _FLAG_RECURSION, 1, 0, 0, 0)  # one question, and no records
         try:
             self._sock.send(header + self._question)
         except ConnectionRefusedError:
@@ -178,7 +179,8 @@ class _DnsQuery:
         if query_id != self._query_id or not flags & _FLAG_RESPONSE:
             return
         # The low four bits of the flags are the response code.
-        self._end(True, _CODES.get(flags & 15, f"code {flags & 15}"))
+        response_code = flags & 15
+        self._end(answered=True, why=_CODES.get(response_code, f"code {response_code}"))
 
     def _end(self, answered: bool, why: str) -> None:
         self.close()
@@ -218,7 +220,8 @@ def _encode_name(host: str) -> bytes:
             for label in host.rstrip(".").split(".")
         ]
     except UnicodeError:
-        labels = [b""]
+        labels = [b""]  # an empty label is rejected below
+    # DNS allows 63 bytes per label, and 255 per name, including the length bytes and the final zero.
     if not all(0 < len(label) < 64 for label in labels) or sum(map(len, labels)) + len(labels) > 254:
         raise Refused(f"resolve: {host!r} is not a host name")
     return b"".join(bytes([len(label)]) + label for label in labels) + b"\0"

@@ -74,6 +74,7 @@ class Flow:
 
     def _count_reordered(self) -> int:
         """Count reordered packets: those that arrived before a packet sent earlier."""
+        # Go backwards through the arrivals, tracking the lowest sequence number that arrived later.
         lowest, reordered = float("inf"), 0
         for number in reversed(self.order):
             reordered += number > lowest
@@ -101,14 +102,22 @@ def quantile(ordered: list[float], q: float) -> float | None:
 
 
 def _throughput(train: list[tuple[float, int]]) -> int | None:
-    """Return a packet train's throughput in bit/s, excluding the initial token bucket burst."""
+    """Return a packet train's throughput in bit/s, or None if too few packets arrived to measure it.
+
+    ``train`` holds each packet's (arrival time, bytes). Its initial token bucket burst is excluded.
+    """
     if not train:
         return None
-    since = train[0][0] + _SKIPPED * (train[-1][0] - train[0][0])
-    counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= since]
-    if len(counted) < 5 or counted[-1][0] <= counted[0][0]:
+    first_at, last_at = train[0][0], train[-1][0]
+    burst_end = first_at + _SKIPPED * (last_at - first_at)
+    counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= burst_end]
+    if len(counted) < 5:
         return None
-    return round(8 * sum(size for _, size in counted[1:]) / (counted[-1][0] - counted[0][0]))
+    duration_s = counted[-1][0] - counted[0][0]
+    if duration_s <= 0:
+        return None
+    # The first packet only marks the start of the duration, so its bytes do not count.
+    return round(8 * sum(size for _, size in counted[1:]) / duration_s)
 
 
 def _rounded(value: float | None) -> float | None:

@@ -42,6 +42,10 @@ class Pair:
     def __init__(
         self, mark: str | int, a: str, b: str, patience: tuple[float, int], way: PortProbe | None = None
     ) -> None:
+        """Create the state of heartbeats from node ``a`` to node ``b``; ``way`` is an optional port probe.
+
+        ``patience`` is (extra delay allowed in seconds, consecutive losses that mean unreachable).
+        """
         self.a, self.b, self.way = a, b, way
         suffix = "" if way is None else f" {way.port} {way.name}"
         self.key = random.Random(f"{mark} {a} {b}{suffix}").getrandbits(64)
@@ -66,6 +70,7 @@ class Pair:
     @property
     def protocol(self) -> int:
         """The IP protocol of crafted packets, or 0 for ordinary UDP heartbeats."""
+        # Packets are crafted for a port probe (``way``), and for a route through a firewall.
         crafted = self.way or self.route
         return crafted.protocol if crafted else 0
 
@@ -77,7 +82,7 @@ class Pair:
         return {"event": "port_beat", "pair": [self.a, self.b], **port_fields}
 
     def forget(self) -> None:
-        """Discard the pending heartbeats."""
+        """Discard the pending heartbeats, and reset the count of consecutive losses (``missing``)."""
         self.first, self.missing = self.sequence, 0
         self.waiting.clear()
 
@@ -91,7 +96,8 @@ class Pair:
     def expect(self, own: float, period: float) -> None:
         """Add the heartbeats that a remote sender should have sent by now.
 
-        ``own`` is the current time, excluding the monitor process's stalls.
+        ``own`` is the current time, excluding the monitor process's stalls. The next heartbeat is ``due`` on
+        that clock, and at ``next_sent`` on the sender's. ``cut`` means that a fault is dropping them.
         """
         while self.due <= own:
             self.waiting.append(Heartbeat(self.next_sent, self.due, self.cut))

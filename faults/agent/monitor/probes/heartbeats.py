@@ -50,6 +50,7 @@ _Key = tuple[str, int]
 
 def dropped(sock: socket.socket) -> int:
     """Return how many datagrams the kernel dropped because this socket's buffer was full."""
+    # SO_MEMINFO returns an array of 4-byte counters, which may end before the one at index ``_DROPS``.
     raw = sock.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, 4 * (_DROPS + 1))
     return int(struct.unpack_from("=I", raw, 4 * _DROPS)[0]) if len(raw) >= 4 * (_DROPS + 1) else 0
 
@@ -157,13 +158,14 @@ class Heartbeats:
 
         Heartbeats between hosts never slow down, because their receivers rely on the rate.
         """
-        was_slow, self.is_slow = self.is_slow, slow and not self._nodes.far
+        has_remote_nodes = bool(self._nodes.far)
+        was_slow, self.is_slow = self.is_slow, slow and not has_remote_nodes
         if was_slow and not self.is_slow:
             self._restart_timer()
 
     def close(self) -> None:
         """Stop all heartbeats."""
-        self.watch((), 20)
+        self.watch(pairs=(), hz=20)  # any valid rate will do
 
     def _port_probes(self, a: str, b: str, port: Port) -> list[PortProbe]:
         """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
@@ -181,18 +183,19 @@ class Heartbeats:
         ]
 
     def _paths(self, pair: Pair) -> list[Path]:
-        """Return the paths of a local sender's crafted packets.
+        """Return the paths (protocol, addresses and ports) of the crafted packets from a pair's local sender.
 
         The other end of a port probe is the heartbeat port, or on a route any other open port.
         """
         sender, receiver = self._nodes.get(pair.a), self._nodes.far.get(pair.b) or self._nodes.get(pair.b)
-        probe, route = pair.way, pair.route
+        probe, route = pair.way, pair.route  # its port probe and its route through a firewall, if any
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
         # ``probe.to`` is True if the probed port is the destination port, and False if it is the source.
         port = number_of(self._nodes.ports_of(pair.b if probe.to else pair.a), probe.port) or 0
         src_port, dst_port = (sender.port(PORT), port) if probe.to else (port, receiver.port(PORT))
         if route and route.protocol == probe.protocol:
+            # A probe to the port uses the route's paths to that port, and a probe from it all the others.
             blocked = number_of(self._nodes.ports_of(pair.b), probe.port)
             return [
                 path
@@ -213,6 +216,7 @@ class Heartbeats:
             return None
 
     def _destination(self, name: str) -> tuple[str, int]:
+        """Return the address and heartbeat port of a node on another host (``far``) or on this one."""
         node = self._nodes.far.get(name) or self._nodes.get(name)
         return node.address, node.port(PORT)
 
@@ -264,7 +268,7 @@ class Heartbeats:
             pair.destination = self._destination(pair.b)
             if pair.protocol and pair.a not in remote:
                 pair.paths = self._paths(pair)
-            pair.due = max(pair.due, self._own_time_s)
+            pair.due = max(pair.due, self._own_time_s)  # expect no remote heartbeats from before now
         self._stale = False
         self._endpoint_count = len(self._local_endpoints(self._pairs))
         self._by_key = {watched.key: watched for watched in self._pairs}
@@ -298,9 +302,10 @@ class Heartbeats:
         self._next_tick_at += self._period
         if self._next_tick_at < now:  # late by a period or more: skip the missed ticks
             self._next_tick_at = now + self._period
+        # In slow mode, pause only once every pending heartbeat has been evaluated.
         if self.is_slow and not any(pair.waiting for pair in self._receiving_pairs):
             self._next_tick_at = now + SLOW_PERIOD_S
-            self._last_tick_at = self._next_tick_at - self._period  # the pause is no stall
+            self._last_tick_at = self._next_tick_at - self._period  # do not count the pause as a stall
         self._timer = self._loop.at(self._next_tick_at, self._tick)
 
     def _send(self, pair: Pair) -> None:
@@ -310,7 +315,8 @@ class Heartbeats:
         endpoint = self._endpoints.get((pair.a, pair.protocol))
         data = _BEAT.pack(pair.key, sequence, sent_at)
         # An ordinary UDP heartbeat (protocol 0) has no path, and is sent once.
-        for path in pair.paths if pair.protocol else (None,):
+        paths: Iterable[Path | None] = pair.paths if pair.protocol else (None,)
+        for path in paths:
             try:
                 if endpoint and path:
                     path.send(endpoint.sock, data)
@@ -342,7 +348,7 @@ class Heartbeats:
 
     def _judge(self, pair: Pair) -> None:
         """Evaluate a pair's pending heartbeats, and emit an event for each change of reachability."""
-        if pair.a in self._nodes.far:
+        if pair.a in self._nodes.far:  # the sender is on another host, so its heartbeats are extrapolated
             pair.expect(self._own_time_s, self._period)
         for reachable, since in pair.judge(
             self._own_time_s, partial(self._check_drops, (pair.b, pair.protocol))

@@ -69,10 +69,10 @@ class MeasurementRequest:
         rate = fields.get("rate")
         request = cls(
             pairs,
-            int(fields.get("count") or 400),
-            float(fields.get("over") or 2.0),
-            None if rate is None else float(rate),
-            WAIT_S if fields.get("wait") is None else float(fields["wait"]),
+            count=int(fields.get("count") or 400),
+            over_s=float(fields.get("over") or 2.0),
+            rate=None if rate is None else float(rate),
+            wait_s=WAIT_S if fields.get("wait") is None else float(fields["wait"]),
         )
         if not 1 <= len(pairs) <= MAX_PAIRS:
             raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
@@ -141,7 +141,7 @@ class _Measurement:
         self._send_lags: list[float] = []
         self._stalls: list[tuple[float, float]] = []
         self._socks: dict[str, socket.socket] = {}
-        self._overhead = 28
+        self._overhead = _HEADER_BYTES[socket.AF_INET]  # IP and UDP headers; raised if a node uses IPv6
         self._size = _DEFAULT_PAYLOAD_BYTES
         try:
             for name in sorted(self.names):
@@ -155,7 +155,7 @@ class _Measurement:
     def _open(self, nodes: WatchedNodes, name: str) -> socket.socket:
         """Open a node's UDP socket, without checksums and with large buffers, and start receiving on it."""
         node = nodes.get(name)
-        sock = nodes.udp(node, 0, "a measurement")
+        sock = nodes.udp(node, port=0, purpose="a measurement")  # any free port
         self._overhead = max(self._overhead, _HEADER_BYTES[node.family])
         if node.family == socket.AF_INET6:
             for option in _NO_CHECK6:
@@ -204,9 +204,10 @@ class _Measurement:
         }
 
     def _send_stream(self) -> Task[None]:
-        """Send the steady stream, with each packet at a random time within its slot."""
+        """Send each flow's low-rate packets, one at a random time in each equal slot of the duration."""
         count, duration_s = self._limit_stream()
         start = monotonic() + 0.002
+        # An entry is (due time, flow index, sequence number).
         schedule = sorted(
             (start + duration_s * (number + random.random()) / count, flow.index, number)
             for flow in self._flows
@@ -215,7 +216,7 @@ class _Measurement:
         wake_at, position = start, 0
         while position < len(schedule):
             yield wake_at
-            self._stall_since(wake_at)
+            self._stall_since(wake_at)  # records a late wake-up
             slice_end = monotonic() + SLICE_S
             while position < len(schedule) and schedule[position][0] <= (now := monotonic()):
                 due, index, number = schedule[position]
@@ -232,7 +233,9 @@ class _Measurement:
         count, duration_s, rate = self._request.count, self._request.over_s, self._request.rate
         if rate is not None:
             budget_bytes = rate * _STREAM_FRACTION * duration_s / 8
-            self._size = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, budget_bytes / count - self._overhead)))
+            # First shrink the packets, down to the minimum size ``LEAST``. Then send fewer of them.
+            fitting_payload_bytes = budget_bytes / count - self._overhead
+            self._size = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)))
             count = max(1, min(count, int(budget_bytes / (self._size + self._overhead))))
         return count, duration_s
 
@@ -242,7 +245,7 @@ class _Measurement:
         try:
             self._socks[flow.a].sendto(packet(header, self._size), self._addresses[flow.b])
         except OSError as error:
-            if error.errno in OURS:
+            if error.errno in OURS:  # the errors of local overload
                 flow.unsent += 1
                 return
         flow.sent += 1  # other send errors count as packet loss
@@ -259,7 +262,11 @@ class _Measurement:
             deadline += self._stall_since(wake_at)
 
     def _stall_since(self, wake_at: float) -> float:
-        """Return the stall since wake-up time ``wake_at``, or 0 if negligible. Raises Refused."""
+        """Return by how many seconds the wake-up due at ``wake_at`` is late, or 0 if that is negligible.
+
+        Record such a stall, so that delays read during it or just after it are discarded. Raises Refused if
+        a node has changed since the measurement began.
+        """
         if self.broken:
             raise Refused("a node's network namespace was replaced during the measurement", "failed")
         now = monotonic()
@@ -279,15 +286,16 @@ class _Measurement:
         """Send each flow a packet train that exceeds ``rate`` (bit/s), and record the rate offered."""
         payload_bytes = _train_size(rate) - self._overhead
         packet_bits = 8 * (payload_bytes + self._overhead)
-        duration_s = min(max(_TRAIN_S[0], _TRAIN_PACKETS * packet_bits / rate), _TRAIN_S[1])
+        # The train lasts long enough for ``_TRAIN_PACKETS`` to pass at the limit, within fixed bounds.
+        shortest_s, longest_s = _TRAIN_S
+        duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
         # Send faster on lossy links, so that the packets that survive still exceed the limit.
         delivery_ratio = min(
             len(measured.came) / measured.sent if measured.sent else 0.0 for measured in flows
         )
-        packets_per_s = (
-            min(_OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO), _MAX_TRAIN_BIT_S)
-            / packet_bits
-        )
+        offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
+        packets_per_s = min(offered_bit_s, _MAX_TRAIN_BIT_S) / packet_bits
+        # A train repeats one packet, whose sequence number and send time are unused.
         packets = {
             measured.index: HEAD.pack(self._train_id, measured.index, 0, 0.0).ljust(payload_bytes, b"\0")
             for measured in flows
@@ -315,7 +323,7 @@ class _Measurement:
             except OSError as error:
                 if error.errno == errno.EAGAIN:
                     return sent
-            if sent % 16 == 15 and monotonic() > slice_end:
+            if sent % 16 == 15 and monotonic() > slice_end:  # check the time slice every 16 packets
                 return sent + 1
         return max(count, 0)
 
@@ -339,6 +347,7 @@ class _Measurement:
 
     def _record_packet(self, name: str, data: bytes, now: float) -> None:
         """Record a packet that the node ``name`` received, as part of a train or of the steady stream."""
+        # A packet starts with an 8-byte ID and a 4-byte flow index, which in a train may be corrupted.
         if data[:8] == self._train_id:
             flow = self._flows[int.from_bytes(data[8:12], "big") % len(self._flows)]
             flow.train.append((now, len(data) + self._overhead))
@@ -367,6 +376,7 @@ class _Measurement:
 
 def _trains_finished(flows: Iterable[Flow], now: float) -> bool:
     """Return whether every train has delivered packets and then been idle for ``_SILENT_S``."""
+    # ``train`` holds the (arrival time, bytes) of each received packet.
     return all(flow.train and now - flow.train[-1][0] > _SILENT_S for flow in flows)
 
 
@@ -374,5 +384,9 @@ def _train_size(rate: float) -> int:
     """Return a train's IP packet size in bytes, which is smaller at low rates."""
     if rate >= 10e6:
         return 1500
-    # Aim for ``_TRAIN_PACKETS`` packets in the longest train, but leave room for the headers.
-    return int(min(1228, max(LEAST + 48, rate * _TRAIN_S[1] / 8 / _TRAIN_PACKETS)))
+    # Aim for ``_TRAIN_PACKETS`` packets in the longest train, but leave room for the probe's own header
+    # (``LEAST`` bytes) and for the IPv6 and UDP headers.
+    _, longest_s = _TRAIN_S
+    ideal_bytes = rate * longest_s / 8 / _TRAIN_PACKETS
+    min_bytes, max_bytes = LEAST + _HEADER_BYTES[socket.AF_INET6], 1228
+    return int(min(max_bytes, max(min_bytes, ideal_bytes)))

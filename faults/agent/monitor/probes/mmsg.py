@@ -73,13 +73,14 @@ class Sender:
         """
         self._value.value = value
         failed, handled = [], 0
+        # The messages are stored twice in a row, so those to the other hosts follow index ``i`` directly.
         while handled < self._host_count - 1:
             batch_size = min(_MAX_MESSAGES, self._host_count - 1 - handled)
             start = ctypes.byref(self._messages, (i + 1 + handled) * ctypes.sizeof(_Message))
             sent = _libc.sendmmsg(fd, start, batch_size, socket.MSG_DONTWAIT)
             if sent > 0:
                 handled += sent
-            else:
+            else:  # the batch's first message failed: record it, and continue after it
                 failed.append(((i + 1 + handled) % self._host_count, ctypes.get_errno()))
                 handled += 1
         return failed

@@ -54,7 +54,7 @@ class Path(NamedTuple):
     flags: int = _ACK
 
     def send(self, sock: socket.socket, data: bytes, prefix: bytes = PROBE_PREFIX) -> None:
-        """Send a probe through a raw socket. Raises OSError."""
+        """Send a probe through a raw socket, from the address ``here`` to ``there``. Raises OSError."""
         # The PKTINFO control message selects the packet's source address.
         source = socket.inet_pton(sock.family, self.here)
         if sock.family == socket.AF_INET:
@@ -71,14 +71,17 @@ class Path(NamedTuple):
             # Ports, sequence and ACK numbers, header length (5 words), flags, window, checksum, urgent
             # pointer.
             header = struct.pack(">HHIIBBHHH", *ports, 1, ack_number, 5 << 4, self.flags, 1024, 0, 0)
-            return header[:16] + self._checksum(header + data) + header[18:] + data
+            return header[:16] + self._checksum(header + data) + header[18:] + data  # fill in the checksum
         header = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
         # Corrupt the UDP checksum, so that no program receives the datagram. 0 would mean no checksum.
         (valid_checksum,) = struct.unpack(">H", self._checksum(header + data))
         return header[:6] + struct.pack(">H", valid_checksum ^ _CORRUPTION_MASK or 1) + data
 
     def _checksum(self, packet: bytes) -> bytes:
-        """Compute the TCP or UDP checksum, including the pseudo-header."""
+        """Compute the TCP or UDP checksum: the complement of the one's-complement sum of 16-bit words.
+
+        It includes the pseudo-header, with the source address ``here`` and the destination ``there``.
+        """
         family = _family(self.here)
         addresses = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)
         covered = addresses + struct.pack(">II", self.protocol, len(packet)) + packet
@@ -91,6 +94,7 @@ class Path(NamedTuple):
 
 def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = PROBE_PREFIX) -> bytes:
     """Return the payload of a probe packet, or empty bytes for any other packet."""
+    # Only IPv4 raw sockets deliver the IP header. Its first byte's low bits are its length in 4-byte words.
     ip_header_size = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
     payload = packet[ip_header_size + _HEADER_BYTES[protocol] :]
     return payload[len(prefix) :] if payload.startswith(prefix) else b""
@@ -120,12 +124,12 @@ def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> N
     load = [(0x20, 0, 0, offset)]  # ld [offset]
     if sock.family == socket.AF_INET:
         load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + offset]
-    # jeq, ret all, ret nothing
+    # An instruction is (opcode, jump if true, jump if false, constant).
     program = [
         *load,
-        (0x15, 0, 1, prefix_word),
-        (0x06, 0, 0, 0xFFFF),
-        (0x06, 0, 0, 0),
+        (0x15, 0, 1, prefix_word),  # jeq: skip the next instruction unless the payload has the prefix
+        (0x06, 0, 0, 0xFFFF),  # ret: accept the packet
+        (0x06, 0, 0, 0),  # ret: drop it
     ]
     bytecode = ctypes.create_string_buffer(
         b"".join(struct.pack("=HBBI", *instruction) for instruction in program)

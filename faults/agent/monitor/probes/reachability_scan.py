@@ -56,7 +56,9 @@ class _Group:
     """The nodes of a scan, with their sockets and prebuilt messages. ``far`` indexes remote nodes."""
 
     def __init__(self, nodes: list[WatchedNode], socks: list[socket.socket | None]) -> None:
+        """Prepare a scan of these nodes. ``socks`` has None for remote nodes and those without an address."""
         self.names = [node.name for node in nodes]
+        # The positions of the nodes on other hosts, which have negative indexes.
         self.far = {i for i, node in enumerate(nodes) if node.index < 0}
         self.numbers = [zlib.crc32(name.encode()) for name in self.names] if self.far else range(len(nodes))
         """Sender IDs, which are the same on every host."""
@@ -67,7 +69,9 @@ class _Group:
 
     def unseen(self) -> list[tuple[int, int]]:
         """Return the (local sender, remote receiver) pairs, whose arrivals only other hosts see."""
-        return [(i, j) for i in range(len(self.names)) if i not in self.far for j in self.far]
+        remote = self.far
+        local = [position for position in range(len(self.names)) if position not in remote]
+        return [(sender, receiver) for sender in local for receiver in remote]
 
     def drops(self) -> list[int]:
         """Return each socket's count of datagrams dropped by buffer overflow."""
@@ -204,6 +208,7 @@ class ReachabilityScanner:
 
     def _wait_for_arrivals(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
         """Receive until the scan is complete or times out. Stalls extend the deadline."""
+        # Poll with exponential backoff, from 2 ms to 50 ms.
         deadline, pause_s = monotonic() + wait_s, 0.002
         self._drain(group, arrivals)
         while not arrivals.complete() and (now := monotonic()) < deadline:
@@ -231,9 +236,10 @@ class ReachabilityScanner:
             payload, sock = arrivals.number(sender).to_bytes(8, sys.byteorder), group.socks[sender]
             for _ in range(copies):
                 self._send_routed(group, arrivals, sender, receiver)
-            with contextlib.suppress(OSError):  # the pair stays unreachable
-                for _ in range(copies if sock else 0):
-                    sock.sendto(payload, group.hosts[receiver])  # type: ignore[union-attr]
+            if sock:  # a sender that is remote or lacks its address has none
+                with contextlib.suppress(OSError):  # the pair stays unreachable
+                    for _ in range(copies):
+                        sock.sendto(payload, group.hosts[receiver])
             if monotonic() >= slice_end:
                 self._drain(group, arrivals)
                 yield None
@@ -255,12 +261,12 @@ class ReachabilityScanner:
     def _drain(self, group: _Group, arrivals: _Arrivals) -> None:
         """Record the datagrams and routed probes that have arrived at the local nodes."""
         receive = self._receiver.receive
-        for receiver_index in arrivals.open():
+        for receiver_index in arrivals.open():  # the receivers that are still missing a datagram
             arrivals.add(receiver_index, receive(group.fds[receiver_index]))
         for name, data in self._route_sockets.receive():
             if len(data) == _ROUTED.size:
                 (sender, receiver), receiver_index = _ROUTED.unpack(data), group.names.index(name)
-                if receiver == arrivals.number(receiver_index):
+                if receiver == arrivals.number(receiver_index):  # it belongs to this scan and this node
                     arrivals.add(receiver_index, [sender])
 
 
@@ -268,8 +274,12 @@ class _Arrivals:
     """The senders (``numbers``) still missing at each receiver, except the receivers in ``far``."""
 
     def __init__(self, numbers: Sequence[int], remote: Container[int], mark: int) -> None:
+        """Expect a datagram from every other node at each receiver whose index is not in ``remote``.
+
+        ``numbers`` are the nodes' sender IDs, and ``mark`` identifies the scan.
+        """
         # A datagram has the scan's non-zero ID in its upper 32 bits, and the sender's ID in the lower.
-        self._mark = (mark & 0x7FFFFFFF) + 1 << 32
+        self._mark = ((mark & 0x7FFFFFFF) + 1) << 32
         self._positions = {number: i for i, number in enumerate(numbers)}
         self._numbers = [self._mark | number for number in numbers]
         all_senders = set(self._numbers)
@@ -279,7 +289,7 @@ class _Arrivals:
         ]
 
     def number(self, i: int) -> int:
-        """Return the value that sender ``i`` sends."""
+        """Return the 64-bit value that the node with index ``i`` sends as its datagram in this scan."""
         return self._numbers[i]
 
     def add(self, j: int, numbers: Iterable[int]) -> None:
@@ -295,11 +305,12 @@ class _Arrivals:
         return not any(self._missing_senders)
 
     def missing(self) -> list[tuple[int, int]]:
-        """Return the (sender, receiver) pairs whose datagram has not arrived."""
-        positions = self._positions
-        # The lower 32 bits of a datagram's value are the sender's ID.
+        """Return the (sender index, receiver index) pairs whose datagram has not arrived."""
+        index_by_sender_id = self._positions
+        # A datagram is one 64-bit value: the scan's ID, and then the sender's ID in the lower 32 bits.
+        sender_id_mask = 0xFFFFFFFF
         return [
-            (positions[number & 0xFFFFFFFF], receiver)
-            for receiver, senders in enumerate(self._missing_senders)
-            for number in senders
+            (index_by_sender_id[datagram & sender_id_mask], receiver)
+            for receiver, missing_datagrams in enumerate(self._missing_senders)
+            for datagram in missing_datagrams
         ]

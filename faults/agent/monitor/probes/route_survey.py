@@ -37,14 +37,14 @@ class RouteSurvey:
         """
         self._listen()
         for sender, receiver, *ports in pairs:
-            if receiver in self._nodes.far and ports:
-                self._probe_ports(
-                    self._nodes.get(sender),
-                    self._nodes.far[receiver],
-                    numbers({}, read_port_references(ports)),
-                )
-            elif receiver in self._nodes.far:
-                self._send_datagrams(self._nodes.get(sender), self._nodes.far[receiver])
+            remote_receiver = self._nodes.far.get(receiver)
+            if remote_receiver is None:  # only probes to other hosts are of interest
+                continue
+            local_sender = self._nodes.get(sender)
+            if ports:
+                self._probe_ports(local_sender, remote_receiver, numbers({}, read_port_references(ports)))
+            else:
+                self._send_datagrams(local_sender, remote_receiver)
         return self._arrivals()
 
     def close(self) -> None:
@@ -56,13 +56,11 @@ class RouteSurvey:
     def _listen(self) -> None:
         """Open the missing sockets. If one is unavailable, its probes do not pass."""
         for node in self._nodes:
-            for port in (
-                base_port
-                for base_port in (0, *probe_ports(1))
-                if (node.name, base_port) not in self._udp_sockets
-            ):
-                with contextlib.suppress(Refused):
-                    self._udp_sockets[node.name, port] = self._nodes.udp(node, port, "probes")
+            # An ephemeral port (0) for sending, and the heartbeat and scan ports for receiving.
+            for port in (0, *probe_ports(alike=1)):
+                if (node.name, port) not in self._udp_sockets:
+                    with contextlib.suppress(Refused):
+                        self._udp_sockets[node.name, port] = self._nodes.udp(node, port, "probes")
             for protocol in (TCP, UDP):
                 with contextlib.suppress(OSError):
                     self._route_sockets.listen(node.name, protocol)
@@ -73,7 +71,7 @@ class RouteSurvey:
         They come from an ephemeral port: mutual probes between equal ports briefly open stateful firewalls.
         """
         if sock := self._udp_sockets.get((sender.name, 0)):
-            for port in probe_ports(1):
+            for port in probe_ports(alike=1):  # the base ports; ``receiver.port`` adds the node's offset
                 with contextlib.suppress(OSError):
                     sock.sendto(
                         _payload(sender, receiver, DATAGRAM, receiver.address, port),
@@ -82,11 +80,10 @@ class RouteSurvey:
 
     def _probe_ports(self, sender: WatchedNode, receiver: WatchedNode, ports: frozenset[int]) -> None:
         """Send a crafted TCP and UDP probe to each port, at each address of the sender's IP version."""
-        for address in (
-            candidate
-            for candidate in (receiver.address, *receiver.others)
-            if (":" in candidate) == (":" in sender.address)
-        ):
+        sender_uses_ipv6 = ":" in sender.address
+        for address in (receiver.address, *receiver.others):
+            if (":" in address) != sender_uses_ipv6:
+                continue
             for port in ports:
                 for protocol in (TCP, UDP):
                     route = Route(protocol, [(address, port)])
@@ -95,7 +92,10 @@ class RouteSurvey:
                     )
 
     def _arrivals(self) -> list[list[Any]]:
-        """Read the queued probes, and return a row for each that reached its intended receiver."""
+        """Read the queued probes from other hosts, and return those that reached their intended receiver.
+
+        A row is ``[sender, receiver, protocol, address, port]``, with the destination that the sender used.
+        """
         senders = {_node_id(name): name for name in self._nodes.far}
         datagrams = [
             (name, data) for (name, _), sock in self._udp_sockets.items() for data in queued_packets(sock)

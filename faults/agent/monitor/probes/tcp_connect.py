@@ -41,6 +41,7 @@ def probe(
         sock.close()
         done({"open": False, "why": _REASONS.get(code, "unreachable")})
         return
+    # Register the connection as Seatrial's own, which keeps it out of the peer graph.
     local_end = node.name, sock.getsockname()[1]
     nodes.own.add(local_end)
 
@@ -52,6 +53,7 @@ def probe(
         done({"open": failure is None, "why": failure})
 
     def on_connect_result(events: int) -> None:
+        """Finish if the connection has failed or is established; ignore a spurious wake-up."""
         code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if code or events & (select.EPOLLOUT | select.EPOLLHUP):
             finish(_REASONS.get(code, "unreachable") if code else None)

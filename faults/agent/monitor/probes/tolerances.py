@@ -22,6 +22,10 @@ class ProbeTolerances:
     """
 
     def __init__(self, described: Mapping[str, Any] | None = None) -> None:
+        """Parse ``blocks`` (groups of node names) and ``pairs`` (the tolerances between two groups).
+
+        A pair is [from block, to block, extra delay in seconds, consecutive losses that mean unreachable].
+        """
         self._block_of: dict[str, int] = {}
         self._pairs: dict[tuple[int, int], tuple[float, int]] = {}
         if described is None:
@@ -42,6 +46,7 @@ class ProbeTolerances:
 
     def of(self, a: str, b: str) -> tuple[float, int]:
         """Return the extra delay in seconds and the consecutive-loss threshold from a to b."""
+        # A node that is in no block gets the index -1, which has no tolerances.
         return self._pairs.get((self._block_of.get(a, -1), self._block_of.get(b, -1)), _DEFAULT_TOLERANCE)
 
     def __bool__(self) -> bool:

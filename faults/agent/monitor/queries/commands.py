@@ -78,7 +78,7 @@ class Commands:
         self._waiting.clear()
         for run in list(self.running):
             run.drop()
-            run.ended(0, wait_s=1.0)
+            run.ended(0, wait_s=1.0)  # reap it; the first argument, an epoll event mask, is unused
 
 
 class Run(Exchange):
@@ -102,7 +102,8 @@ class Run(Exchange):
     def start(self) -> None:
         """Start the command, or complete the query with the reason for the failure."""
         loop, program = self._commands.loop, self.question.words[0]
-        self.asked = monotonic()
+        self.asked = monotonic()  # the timeout counts from the start, not from the time in the queue
+        # The (read end, write end) of stdout and of stderr.
         pipes = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
         for _, write_fd in pipes:
             os.set_blocking(write_fd, True)
@@ -113,7 +114,7 @@ class Run(Exchange):
         except (OSError, Refused) as error:
             for read_fd, _ in pipes:
                 os.close(read_fd)
-            unreachable = isinstance(error, Refused)
+            unreachable = isinstance(error, Refused)  # the node's namespace cannot be entered
             reason = (
                 "unreachable"
                 if unreachable
@@ -174,7 +175,8 @@ class Run(Exchange):
         self._commands.loop.forget(self._pidfd)
         os.close(self._pidfd)
         if code == 0:
-            self.settle(QueryResult(monotonic(), 200, bytes(self._stdout), code=0))
+            # Success is reported like an HTTP 200 response.
+            self.settle(QueryResult(monotonic(), status=200, body=bytes(self._stdout), code=0))
         else:
             self.settle(QueryResult(monotonic(), why=describe_exit(code, self._stderr), code=code))
 

@@ -26,6 +26,7 @@ class _Stream:
     """One forwarded connection. Creating it raises OSError or Refused."""
 
     def __init__(self, owner: Forwarder, number: int, target: HttpQuery) -> None:
+        """Start a non-blocking connection to ``target`` inside its node's namespace, as stream ``number``."""
         self._owner, self._number, self.node = owner, number, target.node
         self._unsent, self._received, self._connected = b"", 0, False
         family = socket.AF_INET6 if ":" in target.host else socket.AF_INET
@@ -38,6 +39,7 @@ class _Stream:
             self._sock.close()
             raise OSError(code, "")
         self._local_end = target.node, self._sock.getsockname()[1]
+        # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not target.host.startswith("127."):
             owner.nodes.own.add(self._local_end)
         owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._on_ready)
@@ -46,7 +48,7 @@ class _Stream:
         """Queue bytes for the node, and start sending them if the connection is established."""
         self._unsent += data
         if self._connected:
-            self._on_ready(0)
+            self._on_ready(events=0)
 
     def _on_ready(self, events: int) -> None:
         """Advance the connection or the transfer, and end the stream on an error."""
@@ -99,7 +101,7 @@ class Forwarder:
         """Handle a ``forward`` request: ``open`` a connection, send ``octets``, or ``close`` it."""
         number, data = int(fields["stream"]), b64decode(fields.get("octets", ""))
         if "open" in fields and number not in self._streams:
-            target = read_request(str(fields["node"]), fields["open"], None, "h2")
+            target = read_request(str(fields["node"]), fields["open"], most=None, protocol="h2")
             try:
                 self._streams[number] = _Stream(self, number, target)
             except (OSError, Refused) as error:

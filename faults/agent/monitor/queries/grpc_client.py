@@ -15,12 +15,13 @@ ENDLESS = f"{INVALID_CALL}the stream did not end in time; limit it with 'message
 
 
 class _Call(Exchange):
-    """A call in flight. A stream that sends messages but does not end is no silence of the node."""
+    """A gRPC call in flight. A stream that sends messages but does not end is not a timeout of the node."""
 
     connection: _GrpcConnection | None = None
 
     def expire(self) -> None:
         """Time the call out. A stream that is still delivering messages gets the outcome ``ENDLESS``."""
+        # ``ENDLESS`` blames the query, since a node that is still sending is not unresponsive.
         if self.connection is not None and self.connection.current is self and self.connection.is_streaming:
             self.connection.fail(ENDLESS)
         super().expire()
@@ -63,6 +64,7 @@ class _GrpcConnection(Connection):
             session.cancel(Outcome())  # an abandoned stream may never end
         self._unsent += session.output()
         if exchange is not None and session.outcome is not None:
+            # A ``once`` query has a connection of its own, which is not reused.
             keep_alive = not session.is_closing and not exchange.question.once
             self._complete(QueryResult(monotonic(), *session.outcome), keep_alive)
         elif not data or session.is_refused or (session.is_closing and exchange is None):

@@ -56,6 +56,7 @@ class Outcome(NamedTuple):
 
 def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
     """Encode an HTTP/2 frame."""
+    # The header's first word holds the 24-bit length and the 8-bit frame type.
     return struct.pack(">IBI", len(payload) << 8 | kind, flags, stream) + payload
 
 
@@ -103,7 +104,10 @@ class GrpcSession:
 
     def output(self) -> bytes:
         """Take the bytes to send, with as much of the request as flow control allows."""
-        while (size := min(len(self._unsent), self._window, self._stream_window, _MAX_FRAME)) > 0:
+        while True:
+            size = min(len(self._unsent), self._window, self._stream_window, _MAX_FRAME)
+            if size <= 0:
+                break
             part, self._unsent = self._unsent[:size], self._unsent[size:]
             self._output += frame(DATA, 0 if self._unsent else END_STREAM, self._stream, part)
             self._window -= size
@@ -117,7 +121,10 @@ class GrpcSession:
         self._unsent, self.outcome = b"", outcome
 
     def feed(self, received: bytes) -> None:
-        """Take bytes from the server. Raises MalformedResponse."""
+        """Split bytes from the server into HTTP/2 frames, and handle the complete ones.
+
+        Raises MalformedResponse, for example if the server's first frame is not SETTINGS.
+        """
         data, offset = self._partial_frame + received, 0
         while len(data) - offset >= _FRAME_HEADER_BYTES:
             size_and_type, flags, stream = struct.unpack_from(">IBI", data, offset)
@@ -128,6 +135,7 @@ class GrpcSession:
             if end > len(data):
                 break
             try:
+                # The top bit of the stream ID is reserved.
                 self._take_frame(kind, flags, stream & 0x7FFFFFFF, data[end - size : end])
             except (struct.error, IndexError, zlib.error):
                 raise MalformedResponse("its gRPC response is malformed") from None
@@ -140,10 +148,10 @@ class GrpcSession:
         if kind == DATA:
             self._replenish_window(len(payload))
         if kind in (DATA, HEADERS) and flags & PADDED:
-            payload = payload[1 : len(payload) - payload[0]]
+            payload = payload[1 : len(payload) - payload[0]]  # the first byte is the padding's length
         if kind in (HEADERS, CONTINUATION):
             self._take_headers(kind, flags, payload, is_current)
-        elif stream == 0:
+        elif stream == 0:  # the frame is about the whole connection
             self._take_control(kind, flags, payload)
         elif is_current and kind == DATA:
             self._take_data(payload)
@@ -168,6 +176,7 @@ class GrpcSession:
             self._stream_window += window - self._initial_window
             self._initial_window, self.is_established = window, True
             self._output += frame(SETTINGS, ACK, 0)
+            # A query without a request message only tests the connection, and ends here.
             if self._query is not None and not self._query.data:
                 self.outcome = Outcome(why=SCHEMA_PENDING)
         elif kind == PING and not flags & ACK:
@@ -181,13 +190,15 @@ class GrpcSession:
     def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:
         """Collect a header block. Once it is complete, decode it, and finish the call if it ends the call."""
         if kind == HEADERS:
-            self._header_block, self._header_flags = payload[5:] if flags & PRIORITY else payload, flags
+            # With the PRIORITY flag, five bytes of priority data precede the headers.
+            self._header_block = payload[5:] if flags & PRIORITY else payload
+            self._header_flags = flags
         else:
             self._header_block += payload
         if len(self._header_block) > _MAX_HEADERS:
             raise MalformedResponse("too large")
         if flags & END_HEADERS:
-            # Also those of a cancelled call fill the table.
+            # Decode even a cancelled call's headers, because they update the connection's HPACK table.
             headers = self._decoder.decode(self._header_block)
             if is_current:
                 self.headers.update(headers)
@@ -201,13 +212,12 @@ class GrpcSession:
         while self.outcome is None and len(self._partial_message) >= _MESSAGE_HEADER_BYTES:
             is_compressed, size = struct.unpack_from(">BI", self._partial_message)
             end = _MESSAGE_HEADER_BYTES + size
+            # An oversized message is not awaited: its declared size alone cancels the call below.
             if self._response_bytes + end <= MAX_BODY:
                 if len(self._partial_message) < end:
                     return
-                message, self._partial_message[:end] = (
-                    bytes(self._partial_message[_MESSAGE_HEADER_BYTES:end]),
-                    b"",
-                )
+                message = bytes(self._partial_message[_MESSAGE_HEADER_BYTES:end])
+                del self._partial_message[:end]
                 if is_compressed:  # gzip or deflate
                     message = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(message, MAX_BODY)
                 self.messages.append(message)
@@ -231,8 +241,9 @@ class GrpcSession:
             outcome = self._success()
         elif grpc_status not in (None, "0"):
             outcome = _failure(str(grpc_status), self.headers.get("grpc-message", ""))
-        elif len(http_status) == 3 and http_status[0] in "345" and http_status.isdecimal():  # from a proxy
-            # Its 404 is about the method, and must not read as an absent block.
+        elif len(http_status) == 3 and http_status[0] in "345" and http_status.isdecimal():
+            # A plain HTTP error, as from a proxy. Its 404 is about the method, so it becomes 501 and is not
+            # taken for an absent block. A rate limit (429) is recognized by its bare status.
             outcome = Outcome(
                 501 if http_status == "404" else int(http_status),
                 why="" if http_status == "429" else NOT_GRPC,

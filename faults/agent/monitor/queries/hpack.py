@@ -59,16 +59,20 @@ def _decode_huffman(data: bytes) -> str:
 
 def encode(headers: Iterable[Header]) -> bytes:
     """Encode ASCII headers as literals, which leave the server's table unchanged."""
+    # A zero byte introduces a literal name and value that are not indexed.
     return b"".join(b"\0" + _encode_string(name) + _encode_string(value) for name, value in headers)
 
 
 def _encode_string(text: str) -> bytes:
     """Encode a string without Huffman coding, after its length as an integer with a 7-bit prefix."""
+    # From 127 on, the remainder follows in groups of 7 bits. A set top bit means that another group follows.
     length_bytes, remainder = [min(len(text), 127)], len(text) - 127
     while remainder >= 128:
         length_bytes.append(remainder & 127 | 128)
         remainder >>= 7
-    return bytes(length_bytes + [remainder] * (remainder >= 0)) + text.encode()
+    if remainder >= 0:
+        length_bytes.append(remainder)
+    return bytes(length_bytes) + text.encode()
 
 
 class HeaderDecoder:
@@ -114,7 +118,7 @@ def _decode_integer(first_byte: int, mask: int, data: Iterator[int]) -> int:
         value += (byte & 127) << shift
         if byte < 128:
             return value
-    raise IndexError
+    raise IndexError  # the integer is too long; the caller reports malformed headers
 
 
 def _decode_string(data: Iterator[int]) -> str:

@@ -46,7 +46,8 @@ class Connection:
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
         """Send a request. The connection must be idle."""
         self.current = exchange
-        self._unsent, self._response = exchange.question.data, Response(exchange.question.most or MAX_BODY)
+        max_body_bytes = exchange.question.most or MAX_BODY
+        self._unsent, self._response = exchange.question.data, Response(max_body_bytes)
         if self.sock is None:
             self._connect(node)
         else:
@@ -54,7 +55,7 @@ class Connection:
 
     def _connect(self, node: WatchedNode) -> None:
         """Open a socket in the node's namespace and start connecting. An error fails the request."""
-        _, host, port, tls = self.place
+        node_name, host, port, tls = self.place
         try:
             family = socket.AF_INET6 if ":" in host else socket.AF_INET
             sock = self.sock = self._fetcher.nodes.open(node, family, socket.SOCK_STREAM)
@@ -72,7 +73,7 @@ class Connection:
         self._port = sock.getsockname()[1]
         # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not host.startswith("127."):
-            self._fetcher.nodes.own.add((self.place[0], self._port))
+            self._fetcher.nodes.own.add((node_name, self._port))
         self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
 
     def _ready(self, events: int) -> None:
@@ -91,7 +92,7 @@ class Connection:
             except OSError as error:
                 self.fail(reason_of(error))
                 return
-            self._connected = not awaited_events
+            self._connected = not awaited_events  # a finished TLS handshake waits for no further event
             self._fetcher.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
             self._send()
         elif events & ~select.EPOLLOUT:
@@ -163,7 +164,10 @@ class Connection:
         return self._response.begun
 
     def _broken(self, reason: str) -> None:
-        """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
+        """Handle a premature close of the connection: retry the current request, or fail it with ``reason``.
+
+        It is retried if the connection was reused and no response had begun: the node may have restarted.
+        """
         if self._used and not self._has_response() and self.current is not None:
             exchange, self.current = self.current, None
             queued, self.next = self.next, None
@@ -190,7 +194,9 @@ class Connection:
             self._fetcher.loop.forget(self.sock.fileno())
             self.sock.close()
             self.sock = None
-        self._fetcher.nodes.own.discard((self.place[0], self._port))
+        # ``own`` holds the (node, local port) of Seatrial's own connections, which the peer graph omits.
+        node_name = self.place[0]
+        self._fetcher.nodes.own.discard((node_name, self._port))
         self._fetcher.forget(self)
 
     def has_abandoned_request(self, asked: HttpQuery) -> bool:
@@ -258,7 +264,8 @@ class HttpClient:
             connection.close()
         # Use an idle connection, or queue behind an identical abandoned request. A ``once`` query always gets
         # a new connection, so that it is never sent twice.
-        for connection in () if exchange.question.once else connections:
+        reusable: list[Connection] = [] if exchange.question.once else connections
+        for connection in reusable:
             if connection.current is None:
                 connection.ask(node, exchange)
                 return
@@ -281,12 +288,13 @@ class HttpClient:
     def _replaced(self, names: frozenset[str]) -> None:
         """Fail the requests and close the connections of nodes whose namespace or address has changed."""
         for endpoint, connections in list(self._pool.items()):
-            if endpoint[0] in names:
+            node_name = endpoint[0]
+            if node_name in names:
                 for connection in list(connections):
-                    if connection.next is not None:
+                    if connection.next is not None:  # a queued request, which ``fail`` would resubmit
                         connection.next.settle(QueryResult(monotonic(), why="reset"))
                     connection.fail("reset")
 
     def close(self) -> None:
-        """Close all connections."""
+        """Close all connections and fail their requests, as if every node had been replaced."""
         self._replaced(frozenset(endpoint[0] for endpoint in self._pool))

@@ -63,16 +63,19 @@ def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool
     ``newer`` means HTTP/1.1, in which keep-alive is the default.
     """
     lengths, codings = set(_LENGTH.findall(head)), _CODING.findall(head)
+    # Reject a Content-Length that is invalid, repeated, or combined with a Transfer-Encoding.
     if head.count(b"\r\ncontent-length") > len(lengths) or len(lengths) > 1 or (lengths and codings):
         raise MalformedResponse("the HTTP response has an ambiguous length")
     connection = b",".join(_CONNECTION.findall(head))
     keep_alive = b"close" not in connection if newer else b"keep-alive" in connection
-    if status in (204, 304):
+    if status in (204, 304):  # these never have a body
         return 0, False, keep_alive
     if codings and codings != [b"chunked"]:
         raise MalformedResponse("unknown transfer coding")
     length = int(lengths.pop()) if lengths else None
-    return length, bool(codings), keep_alive and (length is not None or bool(codings))
+    is_chunked = bool(codings)
+    # A body with neither a length nor chunks ends at EOF, so the connection cannot be reused.
+    return length, is_chunked, keep_alive and (length is not None or is_chunked)
 
 
 class Response:
@@ -154,7 +157,8 @@ class Response:
             return bool(self._data)
         if head.length is not None:
             self._check_size(head.length)
-        self._left, self._chunked, self.keep, self.elsewhere = head[1:]
+        self._left, self._chunked = head.length, head.chunked
+        self.keep, self.elsewhere = head.keep, head.elsewhere  # keep-alive, and a redirect's Location
         self._in_body = True
         return True
 
@@ -167,7 +171,7 @@ class Response:
             if length == 0:
                 self._data = data[offset:]
                 return self._consume_trailer(start - offset)
-            if len(data) < start + length + 2:
+            if len(data) < start + length + 2:  # the chunk or its closing CRLF is incomplete
                 break
             if data[start + length : start + length + 2] != b"\r\n":
                 raise MalformedResponse("an HTTP chunk is longer than its declared size")
@@ -175,6 +179,7 @@ class Response:
             self._size += length
             offset = start + length + 2
         self._data = data = data[offset:]
+        # A size line that does not match is invalid once it is complete or too long.
         if size_line is None and (b"\n" in data[:_MAX_CHUNK_LINE] or len(data) >= _MAX_CHUNK_LINE):
             raise MalformedResponse("an HTTP chunk has no valid size")
         return False
@@ -182,8 +187,9 @@ class Response:
     def _consume_trailer(self, start: int) -> bool:
         """Complete a chunked response if its trailer, which begins at ``start``, has fully arrived."""
         trailer = self._data[start:]
+        # The trailer ends with a blank line, and may consist of nothing else.
         trailer_end = 2 if trailer.startswith(b"\r\n") else trailer.find(b"\r\n\r\n") + 4
-        if trailer_end == 3:  # no terminator yet
+        if trailer_end == 3:  # ``find`` returned -1: the blank line has not arrived yet
             if len(trailer) > MAX_HEAD:
                 raise MalformedResponse("too large")
             return False

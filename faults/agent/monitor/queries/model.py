@@ -162,7 +162,8 @@ class Entry:
         """Whether the query is sent only when a height is supplied."""
         self.seldom = self.by_height or self.every is not None
         """Whether the query may skip rounds."""
-        self.question = self.of(0) if self.by_height else self._parse_query(described)
+        # A query by height is validated with the height 0.
+        self.question = self.of(height=0) if self.by_height else self._parse_query(described)
 
     @property
     def is_incomplete(self) -> bool:
@@ -171,7 +172,10 @@ class Entry:
         return isinstance(query, PendingQuery) or (isinstance(query, GrpcQuery) and not query.data)
 
     def of(self, height: int | str, call: Mapping[str, Any] | None = None) -> Query:
-        """Return the query with this height, which ``call`` has serialized for gRPC. Raises Refused."""
+        """Return the query with ``$height`` replaced by this block height. Raises Refused.
+
+        For gRPC, ``call`` holds further fields with the request message, serialized for that height.
+        """
         if (
             isinstance(height, bool)
             or not isinstance(height, (int, str))
@@ -202,7 +206,8 @@ class Entry:
             return RunnerCall(self.node, int(described["call"]), described.get("post"))
         if described.get("grpc") is not None:
             return read_call(self.node, described)
-        return read_request(self.node, described, LARGE if self._keep else None)
+        # A response that is filtered by line prefixes (``keep``) may exceed the default size limit.
+        return read_request(self.node, described, most=LARGE if self._keep else None)
 
 
 LARGE = 8 << 20
@@ -223,7 +228,7 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     argv = described["command"]
     if not isinstance(argv, list) or not argv or argv[0] == "":
         raise Refused(f"node {node}: 'command' must be a list: a program and its arguments")
-    # A height is a number.
+    # Integers are allowed, because a substituted ``$height`` may be one.
     if any(not isinstance(argument, (str, int)) or "\0" in str(argument) for argument in argv):
         raise Refused(f"node {node}: 'command' must be a list of strings")
     env = described.get("env") or {}
@@ -282,6 +287,7 @@ def read_request(
         header: value for header, value in header_fields.items() if header.lower() not in custom_names
     } | {str(header): str(value) for header, value in custom_headers.items()}
     header_text = "".join(f"{header}: {value}\r\n" for header, value in header_fields.items())
+    # Any extra line break would come from inside a name or value, and would inject a header.
     if (
         not header_text.isascii()
         or header_text.count("\n") != len(header_fields)
@@ -298,7 +304,7 @@ def read_request(
 def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
     """Parse ``{"grpc", "message", "stream", "messages"}`` and an HTTP destination. Raises Refused."""
     path = f"/{described['grpc']}"
-    http = read_request(node, {**described, "path": path}, None, "h2")
+    http = read_request(node, {**described, "path": path}, most=None, protocol="h2")
     server_name = (http.tls.server_name if http.tls else "") or http.host
     metadata = {str(header).lower(): str(value) for header, value in (described.get("headers") or {}).items()}
     headers = {
@@ -319,16 +325,27 @@ def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
         except (TypeError, ValueError):
             raise Refused(f"node {node}: 'message' must be base64") from None
         data = b"\0" + len(message).to_bytes(4, "big") + message  # not compressed, then the length
-    once, messages = http.once or not data, described.get("messages") if is_stream else None
     return GrpcQuery(
-        node, http.host, http.port, data, None, http.tls, once, tuple(headers.items()), is_stream, messages
+        node,
+        http.host,
+        http.port,
+        data,
+        most=None,
+        tls=http.tls,
+        once=http.once or not data,  # without a message, the query only tests a new connection
+        headers=tuple(headers.items()),
+        is_stream=is_stream,
+        messages=described.get("messages") if is_stream else None,
     )
 
 
 def _string_field(described: Mapping[str, Any], name: str, default: str | None = None) -> str:
     """Return a field that must be a non-empty string; an integer is converted. Raises Refused."""
     value = described.get(name)
-    value = default if value is None else str(value) if isinstance(value, int) else value
+    if value is None:
+        value = default
+    elif isinstance(value, int):
+        value = str(value)
     if not isinstance(value, str) or not value:
         raise Refused(f"the query field {name!r} must be a string, not {value!r}")
     return value

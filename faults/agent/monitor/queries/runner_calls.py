@@ -34,7 +34,10 @@ class RunnerCalls:
         self._pending: dict[int, tuple[Exchange, MonitorTimer]] = {}
 
     def ask(self, query: RunnerCall, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
-        """Request a call. ``done`` is called within ``timeout`` + ``GRACE_S`` seconds."""
+        """Emit a ``call`` event, which requests that the runner execute a gRPC query.
+
+        ``done`` receives the outcome within ``timeout`` + ``GRACE_S`` seconds, even if the runner is silent.
+        """
         number, exchange = next(self._numbers), _Call(query, done)
         late_outcome = {"call": number, "why": RELAY_LATE}
         timer = self._loop.at(exchange.asked + timeout + GRACE_S, lambda: self.complete(late_outcome))
@@ -44,7 +47,7 @@ class RunnerCalls:
         return exchange
 
     def complete(self, fields: Mapping[str, Any]) -> None:
-        """Handle a ``called`` request. The outcome of an expired call is ignored."""
+        """Complete the pending call that ``fields`` names with the outcome in them, unless it has expired."""
         body = str(fields.get("body", "")).encode()
         result = QueryResult(monotonic(), int(fields.get("status", 0)), body, str(fields.get("why", "")))
         if fields["call"] in self._pending:
