@@ -56,6 +56,7 @@ def _record_failures(action: Callable[..., dict[str, Any]]) -> Callable[..., dic
 
 def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
     """Build a fault's action, accepting only the step fields that are valid for that fault."""
+    # A ``momentary`` fault, such as a restart, has no duration. A ``timed`` one schedules its own changes.
     invalid_fields = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
     action = function(
         kind,
@@ -66,6 +67,7 @@ def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]
         ),
         fault,
         StepFields,
+        # The duration is mandatory, unless the fault has none or may be permanent (``stays``).
         needed=() if fault.momentary or fault.stays else ("for",),
         without=invalid_fields,
     )

@@ -94,11 +94,16 @@ def before_experiment_control(
 
 
 def _start_network(network: LiveNetwork, out: str, document: Mapping[str, Any], problems: list[str]) -> None:
-    """Start a network. Raises ActivityFailed with all validation errors or the startup error."""
+    """Start the scenario ``document`` in a subprocess, and wait for its steady state.
+
+    The run directory is created in ``out``. Raises ActivityFailed with the validation errors in ``problems``,
+    if there are any, or with the startup error.
+    """
     from chaoslib.exceptions import ActivityFailed
 
     _fail_on_problems(problems)
     network.expected = document["expect"]
+    # The subprocess schedules these steps itself, so they need no later request.
     network.announced = {step["name"]: step for step in document["timeline"]}
     network.child = NetworkProcess(document, out)
     if failure := network.child.await_steady():
@@ -195,6 +200,7 @@ def cleanup_control() -> None:
 
 def _early_end_reason() -> str:
     """Return why the experiment ended early, or an empty string."""
+    # ``_journals`` holds the current experiment's Chaos Toolkit journal, once that is running.
     status = _journals[0]["status"] if _journals else None
     return f"the experiment was {status}" if status in ("interrupted", "aborted") else ""
 

@@ -29,7 +29,10 @@ CODES = {"violated": VIOLATED, "unknown": INCONCLUSIVE, "held": HELD}
 
 
 def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
-    """Drop the shutdown events of a run whose network was kept, so that it appears ongoing."""
+    """Drop the shutdown events of a run whose network was kept, so that it appears ongoing.
+
+    These are the ``heal``, ``healed`` and ``end`` events before the last ``kept`` event.
+    """
     last_kept_index = max(
         (index for index, event in enumerate(events) if event["event"] == "kept"), default=-1
     )
@@ -42,6 +45,7 @@ def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
 
 def restrict_to_steps(verdict: Verdict, events: Iterable[Event], steps: Collection[str]) -> Verdict:
     """Restrict a verdict to the experiment's faults; ``steps`` names steps or occurrences."""
+    # In the journal, ``trial`` is the name of an occurrence.
     step_of_occurrence = {event["trial"]: event["step"] for event in events if event["event"] == "step"}
     step_names = {step_of_occurrence.get(name, name) for name in steps}
     return replace(
@@ -65,7 +69,11 @@ def combine_results(found: Collection[ExpectationVerdict]) -> Answer:
 
 
 def fault_verification(verdict: Verdict) -> Answer:
-    """Report whether all faults took effect and healed."""
+    """Return the probe result for whether all faults took effect and healed.
+
+    It is violated if a fault was not healed, unknown if evidence is missing or there are no faults, and
+    otherwise held.
+    """
     faults = verdict.faults
     if not faults:
         return dict(NOTHING_INJECTED)
@@ -78,11 +86,13 @@ def fault_verification(verdict: Verdict) -> Answer:
         or f"{len(faults)} verified as injected and removed"
     )
     has_unhealed = any(fault.healed is False for fault in faults)
-    return {
-        "verdict": "violated" if has_unhealed else "unknown" if unverified else "held",
-        "reason": reason,
-        "faults": statuses,
-    }
+    if has_unhealed:
+        outcome = "violated"
+    elif unverified:
+        outcome = "unknown"
+    else:
+        outcome = "held"
+    return {"verdict": outcome, "reason": reason, "faults": statuses}
 
 
 def expectation_label(expectation: Mapping[str, Any] | None) -> str:
@@ -99,16 +109,17 @@ def expectation_label(expectation: Mapping[str, Any] | None) -> str:
 
 
 def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
-    """Explain why a third-party activity failed by scenario rules, or return an empty string.
+    """Return why a third-party activity failed, or an empty string. ``run`` is its Chaos Toolkit result.
 
-    Chaos Toolkit itself only warns about a non-zero exit code or an HTTP error status.
+    An action with a non-zero exit code or an HTTP error status counts as failed, as it does in a scenario.
+    Chaos Toolkit itself only warns about those.
     """
     kind, output = activity["provider"]["type"], run.get("output")
     status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
     if run["status"] != "succeeded":
-        # (text before the exception's name, the name, its message)
-        error_parts = (run.get("exception") or ["no error message"])[-1].strip().partition("ActivityFailed: ")
-        return f"the activity '{activity['name']}' failed: {error_parts[2] or error_parts[0]}"
+        last_traceback_line = (run.get("exception") or ["no error message"])[-1].strip()
+        text_before, _, message = last_traceback_line.partition("ActivityFailed: ")
+        return f"the activity '{activity['name']}' failed: {message or text_before}"
     if isinstance(status, int) and kind != "python" and is_error(kind, status):
         return f"the activity '{activity['name']}' failed: it ended with status {status}"
     return ""
@@ -121,9 +132,10 @@ def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_as
     because an experiment may evaluate its hypothesis only before the method.
     """
     code = over.get("exit_code", HELD)
+    passing_codes = (HELD,) if is_asked else (HELD, INCONCLUSIVE)
     if over.get("verdict") == "violated":
         journal["deviated"] = True
-    elif code not in (HELD, *(() if is_asked else (INCONCLUSIVE,))) and journal["status"] == "completed":
+    elif code not in passing_codes and journal["status"] == "completed":
         journal["status"] = "failed"
 
 

@@ -37,6 +37,9 @@ def function(
 ) -> Callable[..., Answer]:
     """Build a function with one argument per field of these models.
 
+    ``name``, ``module`` and ``about`` become its name, module and docstring; fields in ``without`` are
+    omitted.
+
     The function calls ``do`` with the supplied arguments and the Chaos Toolkit configuration. Fields that the
     models require or that are ``needed`` come first and are mandatory. Fields in ``last`` follow the
     configuration, so that a new field does not shift released positional arguments.
@@ -47,10 +50,9 @@ def function(
         for field_name, schema in _properties(model).items()
         if field_name not in without
     }
-    required = {field_name for model in fields for field_name in _schema(model).get("required", ())} | set(
-        needed
-    )
-    order = sorted(schemas, key=lambda key: key not in required)
+    required_by_models = {field_name for model in fields for field_name in _schema(model).get("required", ())}
+    required = required_by_models | set(needed)
+    required_first = sorted(schemas, key=lambda key: key not in required)
     parameters = [
         inspect.Parameter(
             argument_name(key),
@@ -58,7 +60,7 @@ def function(
             default=inspect.Parameter.empty if key in required else None,
             annotation=_type(schemas[key]),
         )
-        for key in order
+        for key in required_first
     ]
     configuration_parameter = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
     ordered = sorted([*parameters, configuration_parameter], key=lambda parameter: parameter.name in last)

@@ -43,16 +43,18 @@ def journal(
     before = [result for result in verdict.get("expectations", ()) if result.get("phase") == "before"]
     after = [result for result in verdict.get("expectations", ()) if result.get("phase") != "before"]
     faults = verdict.get("faults", ())
+    # ``zero`` is the time at which the steady state was reached and the timeline started.
     steady_at = next((e["zero"] for e in events if e["event"] == "steady"), None)
     end = events[-1]["t"] if events else 0.0
+    # Without a steady state, the whole run counts as the period before the faults.
+    timeline_start = end if steady_at is None else steady_at
     entries_before = [
-        _expectation_entry(result, probes, clock.span(0.0, end if steady_at is None else steady_at))
-        for result in before
+        _expectation_entry(result, probes, clock.span(0.0, timeline_start)) for result in before
     ]
-    span = clock.span(end if steady_at is None else steady_at, end)
+    timeline_span = clock.span(timeline_start, end)
     entries_after = [
-        *(_expectation_entry(result, probes, span) for result in after),
-        _verification_entry(faults, probes[PROVED], span),
+        *(_expectation_entry(result, probes, timeline_span) for result in after),
+        _verification_entry(faults, probes[PROVED], timeline_span),
     ]
     return {
         "chaoslib-version": FORMAT,
@@ -81,6 +83,7 @@ def journal(
 def _status(events: Sequence[Mapping[str, Any]], verdict: Mapping[str, Any]) -> str:
     """Map a run's outcome to a Chaos Toolkit status."""
     code = verdict.get("exit_code")
+    # A run without an ``end`` event was killed.
     end_reason = next((e.get("why") for e in reversed(events) if e["event"] == "end"), "killed")
     if code == NOT_HEALED:
         return "failed"
@@ -99,6 +102,7 @@ class _Clock:
 
     @classmethod
     def of(cls, events: Sequence[Mapping[str, Any]]) -> _Clock:
+        """Create the clock from the first event, which has both a wall-clock and a run-clock time."""
         first = events[0]
         return cls(datetime.fromisoformat(first["wall"]) - timedelta(seconds=first["t"]))
 
@@ -122,7 +126,11 @@ def _entry(
 def _expectation_entry(
     row: Mapping[str, Any], probes: Mapping[str, Any], span: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Build the probe entry for an expectation; each occurrence of a step gets its own."""
+    """Build the probe entry for ``row``, one expectation's result in ``verdict.json``.
+
+    ``probes`` holds the exported probes by name; a missing one is generated. ``span`` holds the entry's
+    times. An unknown result makes the probe a failed one.
+    """
     activity = probes.get(row["name"]) or seatrial_activity(
         "probe", row["name"], "probes.expect", tolerance=TOLERANCE
     )
@@ -176,12 +184,14 @@ def _occurrence_entry(
 ) -> dict[str, Any] | None:
     """Build the action entry for one occurrence of a step; return None if it never started."""
     name = str(fault["name"])
+    # An occurrence of a repeated step is named STEP.NUMBER.
     step, _, number = name.partition(".")
     activity = next(
         (candidate for candidate in method if _step_of(candidate) == step),
         seatrial_activity("action", step, f"actions.{fault['kind']}"),
     )
     activity = {**activity, "name": name} if number else activity
+    # A Chaos Toolkit activity has an event of its own; a fault is described by its intervals.
     if (event := next((e for e in events if _is_activity(e, name)), None)) is not None:
         return _activity_entry(event, activity, clock)
     starts = [
@@ -191,6 +201,7 @@ def _occurrence_entry(
     ]
     if not starts or steady_at is None:
         return None
+    # Interval times count from the steady state. If none has ended, the fault lasted until the last event.
     ends = [interval.get("healed_s") or interval.get("ended_s") for interval in fault["intervals"]]
     ended_at = max((e for e in ends if e is not None), default=events[-1]["t"] - steady_at)
     output = {key: fault.get(key) for key in ("targets", "effective", "healed", "evidence")}
@@ -207,11 +218,13 @@ def _step_of(activity: Mapping[str, Any]) -> str:
 
 
 def _is_activity(event: Mapping[str, Any], occurrence: str) -> bool:
+    """Return whether an event reports the Chaos Toolkit activity of the named occurrence (key ``trial``)."""
     return event["event"] == "activity" and event.get("trial") == occurrence
 
 
 def _activity_entry(event: Mapping[str, Any], activity: Mapping[str, Any], clock: _Clock) -> dict[str, Any]:
     """Build the entry for a Chaos Toolkit activity from its ``activity`` event."""
+    # The event gives the activity's start (``from``), if it is known, and its end (``t``).
     since = event["t"] if event.get("from") is None else event["from"]
     status = event.get("status")
     problem = "" if status == "succeeded" else str(event.get("why") or status)
@@ -221,7 +234,11 @@ def _activity_entry(event: Mapping[str, Any], activity: Mapping[str, Any], clock
 def _rollbacks(
     events: Sequence[Mapping[str, Any]], activities: Sequence[Mapping[str, Any]], clock: _Clock
 ) -> list[dict[str, Any]]:
-    """Build entries for healing and then the rollbacks, as far as the run reached them."""
+    """Build entries for healing and then the rollbacks, as far as the run reached them.
+
+    ``activities`` are the experiment's rollbacks, of which the first is Seatrial's ``heal``. The ``healed``
+    event lists what could not be undone under ``left``.
+    """
     heal_started_at = next((e["t"] for e in events if e["event"] == "heal"), None)
     healed = next((e for e in events if e["event"] == "healed"), None)
     entries = []

@@ -93,7 +93,7 @@ class LiveNetwork:
 
     @property
     def run(self) -> Path:
-        """The run directory."""
+        """The run directory: that of the experiment's own subprocess, or else of the existing network."""
         return self.child.run if self.child is not None else self.found
 
     @property
@@ -102,7 +102,11 @@ class LiveNetwork:
         return self._method_start_s is not None
 
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
-        """Send a control request. Raises ActivityFailed with the network's error message."""
+        """Send the control request named ``do``, and return the response. Raises ActivityFailed.
+
+        It goes to the experiment's own subprocess (``child``), or else to the existing network whose run
+        directory is ``found``.
+        """
         with self._translate_errors():
             return (self.child or ControlClient(self.found)).ask(do, within_s=within_s, **fields)
 
@@ -119,7 +123,10 @@ class LiveNetwork:
             raise ActivityFailed(str(error)) from None
 
     def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
-        """Start the method and schedule ``steps`` in advance, so that each starts on time."""
+        """Start the method and schedule ``steps`` in advance, so that each starts on time.
+
+        Only the first call has an effect. ``announced`` holds the steps that are already scheduled, by name.
+        """
         if self._method_start_s is None:
             self._method_start_s = self._announce_start()
             unannounced = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
@@ -128,7 +135,11 @@ class LiveNetwork:
                 self.announced |= {str(step["name"]): step for step in unannounced}
 
     def _announce_start(self) -> float:
-        """Announce the start of the method and return the current timeline offset."""
+        """Announce the start of the method and return the current timeline offset in seconds.
+
+        The experiment's own subprocess (``child``) gets a request. With an existing network, this opens the
+        session that lasts until the experiment ends.
+        """
         if self.child is not None:
             return float(self.ask("begin")["since_s"])
         with self._translate_errors():
@@ -136,7 +147,11 @@ class LiveNetwork:
         return float(self._session.begin_reply["since_s"])
 
     def stop(self, why: str) -> None:
-        """Abort the method and cancel its pending steps."""
+        """Abort the method and cancel its pending steps.
+
+        If the experiment started the network (``child``), its run ends with the reason ``why``. On an
+        existing network, only this experiment's steps are withdrawn.
+        """
         if self.child is not None:
             self.finish(why)
         elif self._owner_fields:
@@ -193,12 +208,12 @@ class LiveNetwork:
         if self.announced.get(name) == step:
             del self.announced[name]
         else:
-            name = str(
-                self.ask("inject", steps=[step], since_s=self._method_start_s, **self._owner_fields)["trial"]
-            )
-        begun = dict(self.ask("begun", step=name))
+            response = self.ask("inject", steps=[step], since_s=self._method_start_s, **self._owner_fields)
+            name = str(response["trial"])  # the name of the new occurrence
+        # The request ``begun`` is answered once the step is active.
+        targets_and_start = dict(self.ask("begun", step=name))
         self.injected.add(name)
-        return begun
+        return targets_and_start
 
     def scenario(self) -> Mapping[str, Any]:
         """Return the network's current resolved scenario."""
@@ -221,6 +236,7 @@ class LiveNetwork:
         if self.child is not None and self.over is not None:
             self.finish(self.over)
             return {"healed": "everything"}
+        # A rollback identifies the experiment, so that an existing network also cancels its pending steps.
         return dict(self.ask("heal", **({} if self.over is None else self._owner_fields)))
 
     # -- expectations
@@ -228,9 +244,9 @@ class LiveNetwork:
     def expect(self, expectation: Mapping[str, Any]) -> Answer:
         """Wait until an expectation can be judged, and return its result."""
         is_steady_state = "before" in expectation
-        result = self._trivial_result(
-            repr(sorted(expectation.items())), names_in_expectation(expectation, {}), is_steady_state
-        )
+        probe_key = repr(sorted(expectation.items()))
+        step_names = names_in_expectation(expectation, {})
+        result = self._trivial_result(probe_key, step_names, is_steady_state)
         if result is None:
             result = (
                 self._steady_state_result(expectation)
@@ -241,11 +257,12 @@ class LiveNetwork:
 
     def proved(self) -> Answer:
         """Report whether all faults took effect and healed."""
-        result = self._trivial_result("proved", frozenset(), False)
+        result = self._trivial_result(key="proved", step_names=frozenset(), is_steady_state=False)
         if result is None:
-            result = experiment_results.fault_verification(
-                self._await_verdict(None, lambda v: all(map(is_proved, v.faults)))
+            verdict = self._await_verdict(
+                expectation=None, is_final=lambda so_far: all(map(is_proved, so_far.faults))
             )
+            result = experiment_results.fault_verification(verdict)
             # A failed third-party activity may have been a fault that never took effect.
             if self.broken and result["verdict"] == "held":
                 result |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
@@ -264,10 +281,8 @@ class LiveNetwork:
         if self.injected:
             return None
         # No fault has been injected. Note whether this probe (``key``) has been called before.
-        is_repeat, self._probes_before_faults = (
-            key in self._probes_before_faults,
-            self._probes_before_faults | {key},
-        )
+        is_repeat = key in self._probes_before_faults
+        self._probes_before_faults = self._probes_before_faults | {key}
         if self.method == "over":
             return dict(experiment_results.NOTHING_INJECTED)
         # Without Seatrial's control, the method's phase is unknown, and it may already be over.
@@ -292,8 +307,10 @@ class LiveNetwork:
     def _steady_state_result(self, expectation: Mapping[str, Any]) -> Answer:
         """Evaluate a steady-state expectation before the method; later calls reuse that result.
 
+        If the method has begun without such a result, the expectation is judged from the journal.
         A hypothesis that runs only during the method races with the method's start, so it waits for that.
         """
+        # "ahead" means that the method has not started. A continuous hypothesis runs in another thread.
         while self.method == "ahead" and threading.current_thread() is not threading.main_thread():
             time.sleep(BEGINS_S)
         key = repr(sorted(expectation.items()))
@@ -327,6 +344,7 @@ class LiveNetwork:
             assert scenario is not None  # the network has already validated it
             closes_in_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
             if closes_in_s is not None and closes_in_s <= 0:
+                # The window has closed, but late measurements may still change the verdict.
                 verdict = self._verdict(scenario)
                 if is_final(verdict) or closes_in_s < -MEASURED_WITHIN_S or response["over"]:
                     return verdict
@@ -335,6 +353,8 @@ class LiveNetwork:
                 and closes_in_s <= _longest_deadline_s(scenario)
                 and time.monotonic() >= next_check_at
             ):
+                # The window is open, but the expectation may already have held. Judging costs CPU, so the
+                # next check waits for a multiple of the time that this one takes.
                 started_at = time.monotonic()
                 if early_verdict := held_early(scenario, self._events()):
                     return early_verdict
@@ -372,7 +392,10 @@ class LiveNetwork:
 
 
 def _longest_deadline_s(scenario: Scenario) -> float:
-    """Return how many seconds before its window closes an expectation may be decided."""
+    """Return the longest ``within`` of the scenario's expectations in seconds, or 0 if there is none.
+
+    An expectation cannot be decided earlier than that before its window closes.
+    """
     return max([e.within.seconds(scenario.network.units) for e in scenario.expect if e.within], default=0.0)
 
 

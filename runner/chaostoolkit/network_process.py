@@ -20,9 +20,11 @@ class NetworkProcess(RunProcess):
     """The parent's handle to the network subprocess."""
 
     def __init__(self, scenario: Mapping[str, Any], out: str) -> None:
-        # 'chaos run' already executes arbitrary code from the same experiment.
+        # With ``led``, this process starts the timeline and ends the run, through the control socket.
+        # ``allow_exec`` adds no risk: 'chaos run' already executes arbitrary code from the same experiment.
         options = RunOptions(keep="always", led=True, allow_exec=True)
         trial = TrialRequest(scenario, out, options, label="the experiment", reports=False)
+        # ``orphaned`` is the reason that the run gives for stopping if this process exits first.
         super().__init__(CHILD, {**trial.to_json(), "orphaned": GONE})
 
     def close(self, why: str = "") -> Mapping[str, Any]:
@@ -40,7 +42,7 @@ class NetworkProcess(RunProcess):
         if not self.wait(END_WITHIN_S):
             self._process.kill()  # the agent heals by itself
             self._process.wait()
-        return self.over
+        return self.over  # the outcome that the subprocess reported
 
 
 def main() -> None:

@@ -29,11 +29,16 @@ def schedulable_steps(activities: Iterable[Activity]) -> list[dict[str, Any]]:
     schedulable = [step for _, step in _steps(activities)]
     unscheduled_names: set[str] = set()
     references = {id(step): names_in_step(step) for step in schedulable}
-    while unschedulable := [
-        step
-        for step in schedulable
-        if not ({"at", "when"} & step.keys() and "name" in step) or references[id(step)] & unscheduled_names
-    ]:
+    # Dropping a step may make its dependents unschedulable, so repeat until none is dropped.
+    while True:
+        unschedulable = [
+            step
+            for step in schedulable
+            if not ({"at", "when"} & step.keys() and "name" in step)
+            or references[id(step)] & unscheduled_names
+        ]
+        if not unschedulable:
+            break
         unscheduled_names |= {step["name"] for step in unschedulable if "name" in step}
         schedulable = [step for step in schedulable if step not in unschedulable]
     return schedulable
@@ -49,6 +54,7 @@ def scenario_of(
     """
     method = list(method)
     timeline, expectations = list(_steps(method)), list(_expectations(probes))
+    # For validation only, steps without ``at`` get a placeholder time.
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
     schedulable = schedulable_steps(method)
@@ -56,6 +62,7 @@ def scenario_of(
         step["name"] for step in schedulable
     }
     definitions = network.get("define") or {}
+    unavailable_names = unscheduled_names if schedulable else {*unscheduled_names, "faults"}
     document = {
         **{key: value for key, value in network.items() if key not in ("timeline", "expect")},
         RESOLVED: {"folder": ".", **network.get(RESOLVED, {})},
@@ -64,8 +71,7 @@ def scenario_of(
         "expect": [
             expectation
             for _, expectation in expectations
-            if not names_in_expectation(expectation, definitions)
-            & (unscheduled_names if schedulable else {*unscheduled_names, "faults"})
+            if not names_in_expectation(expectation, definitions) & unavailable_names
         ],
     }
     return document, problems
@@ -94,6 +100,7 @@ def _expectations(activities: Iterable[Activity]) -> Iterator[tuple[str, dict[st
 
 
 def _arguments(activity: Activity) -> dict[str, Any]:
+    """Return the arguments that an activity sets, except Chaos Toolkit's reserved ``configuration``."""
     arguments = activity["provider"].get("arguments") or {}
     return {k: v for k, v in arguments.items() if v is not None and k != "configuration"}
 
@@ -103,7 +110,11 @@ def _problems(
     timeline: list[tuple[str, dict[str, Any]]],
     expected: list[tuple[str, dict[str, Any]]],
 ) -> list[str]:
-    """Validate the scenario with one item per line, so line numbers map errors to activities."""
+    """Validate a scenario, and return its errors, each prefixed with the activity or section at fault.
+
+    ``timeline`` and ``expected`` hold (activity name, step or expectation). The scenario is written as JSON
+    with one item per line, and ``owners`` names the source of each line.
+    """
     other_sections = {k: v for k, v in network.items() if k not in ("timeline", "expect")}
     other_sections.setdefault(RESOLVED, {"folder": "."})
     lines, owners = ["{"], [""]

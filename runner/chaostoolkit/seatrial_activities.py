@@ -41,7 +41,9 @@ def inline_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
 def scenario_argument(experiment: Mapping[str, Any]) -> Any:
     """Return the control's ``scenario`` argument: a document, a file name or None."""
     controls = experiment.get("controls")
-    for control in controls if isinstance(controls, list) else ():
+    if not isinstance(controls, list):
+        return None
+    for control in controls:
         if func_of(control) == "controls":
             arguments = control["provider"].get("arguments")
             return arguments.get("scenario") if isinstance(arguments, Mapping) else None
@@ -63,7 +65,9 @@ class Arguments:
         """Create an instance from an experiment's configuration."""
         declared = experiment.get("configuration")
         entries = declared if isinstance(declared, Mapping) else {}
-        return cls({k: _constant(v) for k, v in entries.items()}, bool(declared or experiment.get("secrets")))
+        constants = {name: _constant(entry) for name, entry in entries.items()}
+        # Chaos Toolkit substitutes variables only if the experiment has configuration or secrets.
+        return cls(configuration=constants, replaced=bool(declared or experiment.get("secrets")))
 
     def read(self, provider: Mapping[str, Any]) -> dict[str, Any]:
         """Return a provider's arguments after substitution.
@@ -82,6 +86,7 @@ class Arguments:
             return [self._substitute(v) for v in value]
         if not isinstance(value, str):
             return value
+        # Group 1 of the pattern matches an escaped dollar sign (``$$``), which is not a variable.
         full_match = _REFERENCE.fullmatch(value)
         if full_match and not full_match[1]:
             return self._value(full_match, value)
@@ -89,7 +94,7 @@ class Arguments:
 
     def _value(self, reference: re.Match[str], text: str) -> Any:
         """Return a variable's value, or ``text`` if it is undefined. Raises KeyError if it is dynamic."""
-        name = reference[2] or reference[3]
+        name = reference[2] or reference[3]  # from ``${name}`` or from ``$name``
         if name not in self.configuration:
             return text
         if self.configuration[name] is None:

@@ -50,7 +50,8 @@ def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
     fields = {k.removesuffix("_"): escape_dollars(v) for k, v in arguments.items()}
     step = {k: v for k, v in fields.items() if k in STEP_KEYS and k != "name"}
     fault: Any = {k: v for k, v in fields.items() if k not in STEP_KEYS}
-    # ``cls.short`` is the field that the short form (``kill: n1``) sets. No fields means all nodes.
+    # ``cls.short`` is the field that the short form (``kill: n1``) sets. That form cannot be used if it
+    # would set further fields (``short_also``). No fields means all nodes.
     if not fault and cls.short == "of":
         fault = "nodes"
     elif list(fault) == [cls.short] and not cls.short_also and not isinstance(fault[cls.short], Mapping):

@@ -91,7 +91,10 @@ class Consensus(Transactions):
         return self.config.start_of(layer) > now.wall + self.config.tolerance_s
 
     def may_vote(self, target: Block, source: Block) -> bool:
-        """Return whether a vote is safe: its layer is new and its source is no older than the last one's."""
+        """Return whether a vote is safe: its layer is new and its source is no older than the last one's.
+
+        ``voted`` and ``voted_source`` are the layers of the target and source of this node's last vote.
+        """
         return target.layer > self.voted and source.layer >= self.voted_source
 
     def candidates(self) -> list[Block]:
@@ -169,14 +172,20 @@ class Consensus(Transactions):
         if self.proposed == self.layer or ledger.head.layer >= self.layer or self.layer < 1:
             return
         block = Block(self.layer, ledger.head.height + 1, ledger.head.hash, self.config.number)
-        if phase >= SLOT * ledger.rank(block) and ledger.rank(block) * SLOT < 0.5:
+        turn_phase = SLOT * ledger.rank(block)
+        # Turns exist only in the first half of the layer, which excludes nodes that are not proposers.
+        if phase >= turn_phase and turn_phase < 0.5:
             self.proposed = self.layer
             self.accept(replace(block, transactions=self.next_transactions()), "ourselves", now)
 
     # -- acks and votes --
 
     def ack(self, phase: float) -> None:
-        """Cast a non-binding vote for this layer's head once higher-ranked proposers have had their turn."""
+        """Cast a non-binding vote (ack) for the head, once per layer, if the head is from the current layer.
+
+        ``phase`` is the elapsed fraction of the layer. The block of the first proposer (rank 0) is acked at
+        once. That of a fallback proposer is acked only after its turn, as a better block may still arrive.
+        """
         head = self.ledger.head
         if self.acked == self.layer or head.layer != self.layer:
             return
@@ -197,6 +206,7 @@ class Consensus(Transactions):
         """
         source = self.ledger.justified
         for target in self.candidates():
+            # A node that lacks its vote history (``remembers``) could contradict an earlier vote.
             if not self.remembers(target) or not self.may_vote(target, source):
                 continue
             if target.hash == source.hash or not self.ledger.descends(target, source):
@@ -219,7 +229,8 @@ class Consensus(Transactions):
         if not self.blank:
             return True
         _, blank = self.tally(target.layer).acks.get(target.hash, (0, 0))
-        if 3 * self.config.weight(self.recalled) < self.config.total and not self.has_quorum(blank):
+        has_too_few_fresh_votes = 3 * self.config.weight(self.recalled) < self.config.total
+        if has_too_few_fresh_votes and not self.has_quorum(blank):
             return False
         self.blank = False
         self.voted = max(self.voted, self.recall_after or 0)
@@ -279,7 +290,9 @@ class Consensus(Transactions):
     def certify(self, link: Vote, *, store: bool = True) -> None:
         """Justify a vote's target block, and maybe finalize its source, once the vote has a quorum.
 
-        This is deferred while the blocks are unknown.
+        ``link`` is the set of votes for one source and target. While either block is unknown, it waits in
+        ``pending``. With ``store``, it is written to disk as a certificate. The links that last justified and
+        finalized a block (``best_link``, ``final_link``) are kept for peers that are behind.
         """
         if not self.has_quorum(link.bits):
             return
@@ -308,7 +321,7 @@ class Consensus(Transactions):
         self.version += 1
 
     def settle(self, block: Block, link: Vote) -> None:
-        """Finalize a block, or log that it conflicts with the finalized chain."""
+        """Finalize a block and keep the votes that prove it (``link``), or log that it conflicts."""
         if self.ledger.finalize(block):
             self.final_link = link
             final = self.ledger.finalized
@@ -328,6 +341,7 @@ class Consensus(Transactions):
         layer = self.config.layer_at(now.wall)
         if layer != self.layer:
             self.turn(layer)
+        # ``phase`` is the elapsed fraction of the layer. Layer 0 holds only the genesis block.
         phase = (now.wall - self.config.start_of(layer)) / self.config.layer_s
         if layer < 1:
             return

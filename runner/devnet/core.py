@@ -54,6 +54,7 @@ class Core(Consensus):
                 self._replay_record(record)
             except (BlockRefused, ValueError, TypeError, IndexError, KeyError):
                 continue
+        # Update the mempool for the restored head, and drop the transactions that the chain includes.
         self.follow()
         self.pool = {key: None for key in self.pool if not self.is_in_chain(key)}
 
@@ -67,15 +68,23 @@ class Core(Consensus):
         elif kind == "t":  # transaction
             self.pool[read_transaction(record[1])] = None
         elif kind == "v":  # this node's vote
-            self.voted, self.voted_source = max(self.voted, record[1]), max(self.voted_source, record[3])
-            self.blank = False
+            layer, source_layer = record[1], record[3]
+            self.voted, self.voted_source = max(self.voted, layer), max(self.voted_source, source_layer)
+            self.blank = False  # the node has a vote history
         elif kind == "c":  # certificate: a link with a quorum of votes
-            link = Vote(record[1], record[2], record[3], record[4], int(record[5], 16))
+            link = Vote(
+                layer=record[1],
+                target=record[2],
+                source_layer=record[3],
+                source=record[4],
+                bits=int(record[5], 16),
+            )
             self.certify(link, store=False)
         elif kind == "p":  # peer addresses
             self.learn(record[1], store=False)
         elif kind == "r":  # recovered vote history
-            self.voted, self.voted_source = max(self.voted, record[1]), max(self.voted_source, record[2])
+            layer, source_layer = record[1], record[2]
+            self.voted, self.voted_source = max(self.voted, layer), max(self.voted_source, source_layer)
             self.blank = False
 
     # -- events --
@@ -135,12 +144,14 @@ class Core(Consensus):
             link.pongs.append(frame.ping)
         if frame.pong is not None:
             self.on_pong(link, frame.pong, now)
-            if link.id not in self.links:
+            if link.id not in self.links:  # the clock check refused the peer
                 return
         self.learn(frame.peers)
         if frame.head is not None:
             link.head = frame.head
-            link.has[frame.head[1]] = None
+            # ``has`` is the set of block hashes that the peer is known to have.
+            _, head_hash = frame.head
+            link.has[head_hash] = None
         if frame.range is not None:
             self.on_range(link, frame.range, now)
         self.on_blocks(link, frame.blocks, now)
@@ -166,7 +177,10 @@ class Core(Consensus):
     # -- blocks and ranges --
 
     def on_blocks(self, link: PeerLink, blocks: list[Block], now: Now) -> None:
-        """Handle gossiped blocks. An orphan marks the peer as having a chain to sync."""
+        """Accept gossiped blocks, and note that the peer has them (``link.has``).
+
+        A block with an unknown parent is recorded as the peer's head, so that its chain is requested later.
+        """
         for block in blocks:
             link.has[block.hash] = None
             try:
@@ -179,6 +193,9 @@ class Core(Consensus):
 
         If the blocks do not connect, retry from the finalized height. If the request already started there,
         stop syncing to this peer's head.
+
+        ``syncing`` is the ID of the link whose response is awaited, and ``sync_from`` the height for the next
+        request, where 0 means just above the finalized block.
         """
         if link.id != self.syncing:
             return
@@ -205,7 +222,10 @@ class Core(Consensus):
             link.head = None
 
     def behind(self) -> list[PeerLink]:
-        """Return the links whose peer has an unknown head above the finalized height."""
+        """Return the links to peers that this node is behind: their head is an unknown, unfinalized block.
+
+        A link's ``head`` is the (height, hash) that its peer last announced.
+        """
         ledger = self.ledger
         return [
             link
@@ -218,6 +238,7 @@ class Core(Consensus):
 
     def catch_up(self, now: Now) -> None:
         """Request missing blocks from the peer with the highest head, one request at a time."""
+        # ``syncing`` is the ID of the link with an outstanding request, which expires at ``sync_until``.
         if self.syncing is not None and self.syncing in self.links and now.mono < self.sync_until:
             return
         self.syncing = None
@@ -225,9 +246,11 @@ class Core(Consensus):
         if not links_ahead:
             self.sync_from = 0
             return
+        # A link's ``head`` is (height, hash).
         link = max(links_ahead, key=lambda candidate: (candidate.head or (0, ""))[0])
         lowest_height = self.ledger.finalized.height + 1
         peer_height = (link.head or (0, ""))[0]
+        # Continue after the last response if the peer has that height; else start above the finalized block.
         self.sync_from = self.sync_from if lowest_height < self.sync_from <= peer_height else lowest_height
         self.syncing, self.sync_until = link.id, now.mono + SYNC_S
         self.out.append(Send(link.id, Frame(want=self.sync_from)))
@@ -243,8 +266,10 @@ class Core(Consensus):
         if not link.greeted or link.id not in self.links:
             return
         frame = Frame()
+        # Half the interval suffices, so that the pings to all peers fall into the same tick.
         if pinging and now.mono - link.pinged >= PING_S / 2:
             frame.ping = link.pinged = now.mono
+        # Answer the latest ping by echoing its timestamp, with the local time for the peer's clock check.
         if link.pongs:
             frame.pong = (link.pongs[-1], now.wall)
             link.pongs.clear()
@@ -257,10 +282,12 @@ class Core(Consensus):
 
     def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
         """Add what the peer lacks to a frame: addresses, a requested range, blocks, the head and tallies."""
+        # ``learnt`` lists nodes in the order that their addresses were learned; the peer has a prefix of it.
         if link.announced_peers < len(self.learnt):
             frame.peers = {name: self.addresses[name] for name in self.learnt[link.announced_peers :]}
             link.announced_peers = len(self.learnt)
-        # The peer requested the chain from the height ``wanted``.
+        # The peer requested the chain from the height ``wanted``. Send as much as fits in a frame, with the
+        # votes that prove the latest finalized and justified blocks.
         if link.wanted is not None:
             frame.range = portion(self.ledger.line(link.wanted, BATCH))
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
@@ -283,18 +310,20 @@ class Core(Consensus):
         self._add_tallies(link, frame)
 
     def _add_tallies(self, link: PeerLink, frame: Frame) -> None:
-        """Add the recent acks and votes that the peer lacks, unless it already knows a quorum of them."""
+        """Add the recent acks and votes that the peer lacks, unless it already knows a quorum of them.
+
+        ``link.known`` records which acks (keys with "a") and votes (keys with "v") the peer has.
+        """
         for layer, tally in self.tallies.items():
             if layer < self.layer - 1:
                 continue  # too old: its outcome is sent as final_link and best_link
-            for target, bitmaps in tally.acks.items():
-                # Both are pairs of bitmaps: the nodes that acked, and those among them without a vote
-                # history.
-                peer_knows = link.known.get(("a", layer, target), (0, 0))
-                has_new_acks = bitmaps[0] & ~peer_knows[0] and not self._is_quorum(peer_knows[0])
-                if has_new_acks or (bitmaps[1] & ~peer_knows[1] and not self._is_quorum(peer_knows[1])):
-                    frame.acks.append(Ack(layer, target, *bitmaps))
-                    link.known["a", layer, target] = (peer_knows[0] | bitmaps[0], peer_knows[1] | bitmaps[1])
+            for target, (acked, blank) in tally.acks.items():
+                # These are bitmaps: the nodes that acked, and those among them without a vote history.
+                peer_acked, peer_blank = link.known.get(("a", layer, target), (0, 0))
+                has_new_acks = acked & ~peer_acked and not self._is_quorum(peer_acked)
+                if has_new_acks or (blank & ~peer_blank and not self._is_quorum(peer_blank)):
+                    frame.acks.append(Ack(layer, target, acked, blank))
+                    link.known["a", layer, target] = (peer_acked | acked, peer_blank | blank)
             for key, bits in tally.votes.items():
                 peer_bits = link.known.get(("v", layer, *key), (0, 0))[0]
                 if bits & ~peer_bits and not self._is_quorum(peer_bits):
@@ -313,6 +342,7 @@ class Core(Consensus):
     def synced(self) -> bool:
         """Return whether the node has peers and none of them reports a longer unknown chain."""
         height = self.ledger.head.height
+        # ``ups`` returns the established links, and ``behind`` those with an unknown ``head`` (height, hash).
         return bool(self.ups()) and not any((link.head or (0, ""))[0] > height for link in self.behind())
 
     def facts(self, now: Now) -> dict[str, Any]:
@@ -351,7 +381,11 @@ class Core(Consensus):
     # -- scheduling --
 
     def due_s(self, now: Now) -> float:
-        """Return the seconds until the next tick: at most 0.25, because the wall clock may jump."""
+        """Return the seconds until the next tick: at least 0.002, and at most 0.25, as the clock may jump.
+
+        The tick is due at the next proposer's turn while the layer lacks a block or this node's ack, and
+        otherwise at the end of the layer. A phase is a fraction of the layer.
+        """
         config = self.config
         layer_s = config.layer_s
         start = config.start_of(self.layer)

@@ -157,6 +157,7 @@ def encode(frame: Frame) -> bytes:
 
 
 def _int(value: Any) -> int:
+    """Validate a received integer: not negative, and below 2**53. Raises ``Malformed``."""
     if type(value) is not int or not 0 <= value < _MAX_INT:
         raise Malformed("not a whole number")
     return value
@@ -175,12 +176,14 @@ def _text(value: Any) -> str:
 
 
 def _bits(value: Any) -> int:
+    """Parse a received bitmap of up to 1024 hex digits. Raises ``Malformed`` or ValueError."""
     if type(value) is not str or not 0 < len(value) <= 1024 or not value.isalnum():
         raise Malformed("not a bitmap")
     return int(value, 16)
 
 
 def _list(value: Any, width: int | None = None) -> list[Any]:
+    """Validate a received list, which must have exactly ``width`` items if given. Raises ``Malformed``."""
     if type(value) is not list or len(value) > MAX_ITEMS or (width is not None and len(value) != width):
         raise Malformed("not a list of the right length")
     return value
@@ -290,6 +293,7 @@ class Splitter:
         buffer += data
         frames: list[Frame] = []
         offset = 0
+        # Each frame is a 4-byte length, followed by a body of that length.
         while len(buffer) - offset >= 4:
             (length,) = _LENGTH.unpack_from(buffer, offset)
             if length > MAX_FRAME:

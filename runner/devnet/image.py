@@ -37,7 +37,10 @@ _LIBRARY = re.compile(r"(/\S+) \(0x")
 
 
 def library() -> Iterator[Path]:
-    """Yield this Python's standard library files, with bytecode but without ``LEFT_OUT``."""
+    """Yield this Python's standard library files, including the bytecode for this interpreter version.
+
+    The folders in ``LEFT_OUT``, such as tests, and the build configuration (``config-*``) are skipped.
+    """
     bytecode_suffix = f".{sys.implementation.cache_tag}.pyc"
     for root in dict.fromkeys(Path(sysconfig.get_path(part)) for part in ("stdlib", "platstdlib")):
         for path in sorted(root.rglob("*")):
@@ -88,12 +91,14 @@ def write_layer(file: IO[bytes]) -> None:
         for archive_path, text in FILES.items():
             _add_member(tar, archive_path, text.encode())
         for archive_path, source in contents().items():
-            mode = 0o755 if source.stat().st_mode & 0o100 else 0o644
+            is_executable = source.stat().st_mode & 0o100
+            mode = 0o755 if is_executable else 0o644
             # Keep the mtime: a .pyc file is valid only if its source's mtime matches.
             _add_member(tar, archive_path, source.read_bytes(), mode=mode, mtime=int(source.stat().st_mtime))
 
 
 def _add_member(tar: tarfile.TarFile, archive_path: str, data: bytes = b"", **fields: Any) -> None:
+    """Add an entry to an archive; ``fields`` override attributes of its ``TarInfo``, such as ``mode``."""
     member = tarfile.TarInfo(archive_path.lstrip("/"))
     member.size, member.mode = len(data), 0o644
     for name, value in fields.items():

@@ -28,6 +28,7 @@ def proposers(layer: int, nodes: int) -> tuple[int, ...]:
     """Return the node indices of a layer's proposers: the primary, then up to four fallbacks."""
     chosen: list[int] = []
     attempt = 0
+    # Hash the layer number, so that all nodes agree. Each 4 bytes of the digest select one candidate.
     while len(chosen) < min(PROPOSERS, nodes):
         digest = hashlib.sha256(f"{layer}/{attempt}".encode()).digest()
         for offset in range(0, 32, 4):
@@ -39,6 +40,7 @@ def proposers(layer: int, nodes: int) -> tuple[int, ...]:
 
 
 def _next_state(state: str, block: Block, applied: tuple[str, ...]) -> str:
+    """Return the state hash after a block, from the previous one and the transactions that it applied."""
     text = f"{state}|{block.layer}|{block.proposer}"
     return hashlib.sha256("\n".join((text, *applied)).encode()).hexdigest()[:16]
 
@@ -51,7 +53,7 @@ class Ledger:
 
     def __init__(self, network: str, nodes: int) -> None:
         self.nodes = nodes
-        genesis = Block(0, 0, network, 0)
+        genesis = Block(layer=0, height=0, parent=network, proposer=0)
         self.final: list[Block] = [genesis]
         self.places: dict[str, int] = {genesis.hash: 0}
         self.live: dict[str, Block] = {}
@@ -67,11 +69,14 @@ class Ledger:
         return self.final[-1]
 
     def knows(self, name: str) -> bool:
-        """Return whether a finalized or pending block has this hash."""
+        """Return whether a pending block (``live``) or a finalized one (``places``) has the hash ``name``."""
         return name in self.live or name in self.places
 
     def get(self, name: str) -> Block | None:
-        """Return the block with this hash, or None."""
+        """Return the block with the hash ``name``, or None.
+
+        ``live`` holds the pending blocks, and ``places`` maps a finalized block's hash to its height.
+        """
         if name in self.live:
             return self.live[name]
         position = self.places.get(name)
@@ -83,6 +88,7 @@ class Ledger:
         return order.index(block.proposer) if block.proposer in order else PROPOSERS
 
     def _fork_choice_key(self, block: Block) -> tuple[int, int, str]:
+        """Return a key that is greatest for the best head: by height, then proposer priority, then hash."""
         return (block.height, -self.rank(block), block.hash)
 
     def add(self, block: Block) -> None:
@@ -140,6 +146,7 @@ class Ledger:
             self.places[final_block.hash] = final_block.height
             self.final.append(final_block)
             self.apply(final_block)
+        # Of the pending blocks (``live``), keep only the descendants of the finalized block.
         descendants = {block.hash}
         live: dict[str, Block] = {}
         for other in sorted(self.live.values(), key=lambda pending: pending.height):
@@ -149,7 +156,7 @@ class Ledger:
         self.live = live
         if self.justified.hash not in descendants:
             self.justified = block
-        self.choose()
+        self.choose()  # recompute the head
         return newly_final[::-1]
 
     def apply(self, block: Block) -> None:
@@ -164,10 +171,11 @@ class Ledger:
         if not block.transactions:
             return ()
         new_keys = tuple(key for key in dict.fromkeys(block.transactions) if key not in self.applied)
+        # If nothing was filtered out, share the block's own tuple instead of keeping a copy.
         return block.transactions if len(new_keys) == len(block.transactions) else new_keys
 
     def choose(self) -> None:
-        """Recompute the head with the fork choice rule."""
+        """Set the head to the best of the justified block and its pending (``live``) descendants."""
         descendants = {self.justified.hash}
         best = self.justified
         for block in sorted(self.live.values(), key=lambda pending: pending.height):

@@ -93,13 +93,17 @@ class Transactions(Peering):
 
     def next_transactions(self) -> tuple[str, ...]:
         """Return the transactions for a new block on the current head."""
-        self.follow()
+        self.follow()  # first update the pool for that head
         return tuple(islice(self.pool, MAX_TRANSACTIONS))
 
     # -- the chain --
 
     def follow(self) -> None:
-        """Update the pool for a new head: remove included transactions, restore those of a reorg."""
+        """Update the pool for a new head: remove included transactions, restore those of a reorg.
+
+        ``line`` is the canonical chain as of the last call, by block hash and in order, from the finalized
+        block to the head. ``included`` holds the transactions of those blocks.
+        """
         ledger, line = self.ledger, self.line
         if line and next(reversed(line)) == ledger.head.hash:
             return
@@ -108,6 +112,7 @@ class Transactions(Peering):
         added: list[Block] = []
         while current is not None and current.hash not in line:
             added.append(current)
+            # On the first call the line is empty, and the walk stops at the finalized block.
             current = ledger.get(current.parent) if current.height > ledger.finalized.height or line else None
         # The blocks above that one were reorganised away.
         dropped: list[Block] = []
@@ -127,6 +132,7 @@ class Transactions(Peering):
             self.included.difference_update(oldest.transactions)
 
     def _remove_from_pool(self, keys: tuple[str, ...]) -> None:
+        """Remove transactions from the pool and from every peer's gossip queue."""
         for key in keys:
             self.pool.pop(key, None)
         for link in self.links.values():

@@ -69,6 +69,7 @@ class Node:
 
     def __init__(self, config: Config) -> None:
         self.config = config
+        # The minimum time between ticks: a twentieth of a layer, but between 10 and 100 ms.
         self._tick_s = min(0.1, max(0.01, config.layer_s / 20))
         self._disk = Disk(config.data)
         self.core: Core = build(config)(config, self._disk.read())
@@ -96,6 +97,8 @@ class Node:
         last_tick = 0.0
         due = time.monotonic()
         while True:
+            # Leave the peers unread for the minimum tick interval, so that their messages are batched. Then
+            # tick as soon as a peer socket is ready, or the core's timer is due.
             self._serve_status_until(last_tick + self._tick_s)
             ready = self._wait(due)
             if not ready and time.monotonic() < due:
@@ -130,7 +133,7 @@ class Node:
 
     def _receive(self) -> None:
         """Handle the ready peer sockets: accept new connections, and serve existing ones."""
-        for fd, event in self._epoll.poll(0, 256):
+        for fd, event in self._epoll.poll(timeout=0, maxevents=256):
             if fd == self._listener.fileno():
                 self._accept()
                 continue
@@ -186,10 +189,10 @@ class Node:
         try:
             frames = connection.splitter.feed(data)
         except Malformed:
-            self._dispatch(Received(connection.link, None))
+            self._dispatch(Received(connection.link, frame=None))  # None reports malformed data
             return
         for frame in frames:
-            if connection.link in self._connections:
+            if connection.link in self._connections:  # an earlier frame may have closed the link
                 self._dispatch(Received(connection.link, frame))
 
     def _flush_unsent(self, connection: _Connection) -> None:
@@ -221,6 +224,7 @@ class Node:
         self._execute(self.core.handle(read_clocks(), event))
 
     def _execute(self, actions: Iterable[Action]) -> None:
+        """Carry out the core's actions in order. Disk records and log lines are buffered."""
         for action in actions:
             if isinstance(action, Store):
                 self._unwritten.append(action.record)
@@ -257,6 +261,7 @@ class Node:
         except OSError as error:
             code = error.errno or errno.EINVAL
         if code in (0, errno.EINPROGRESS):
+            # The connection is not established (``standing``) until the socket becomes writable.
             self._register(_Connection(action.link, sock, standing=False), select.EPOLLOUT)
         else:
             sock.close()
@@ -284,7 +289,7 @@ class Node:
     def _handle_request(self, path: str, posted: bytes | None) -> tuple[int, Any]:
         """Answer a status API request with (HTTP status, JSON value). ``posted`` is the body of a POST."""
         self._write_disk()  # never report state that a crash could lose
-        facts = self.core.facts(read_clocks())
+        facts = self.core.facts(read_clocks())  # for every path, so that a hung core answers none
         if posted is not None:
             return self._submit(posted) if path == "/transactions" else (405, {"error": "read-only path"})
         if path == "/status":
@@ -298,9 +303,10 @@ class Node:
             block = self.core.block_facts(int(height)) if re.fullmatch("[0-9]{1,15}", height) else None
             return (200, block) if block else (404, {"error": "no finalized block at that height"})
         if match := re.fullmatch("/chain/([0-9]{1,15})", path):
+            # ``line`` returns the canonical chain's block at this height, finalized or not, if it exists.
             blocks = [
                 {"height": found_block.height, "hash": found_block.hash}
-                for found_block in self.core.ledger.line(int(match[1]), 1)
+                for found_block in self.core.ledger.line(start=int(match[1]), count=1)
             ]
             return (200, blocks[0]) if blocks else (404, {"error": "no block at that height"})
         paths = "/status, /peers, /health, /blocks/HEIGHT and /chain/HEIGHT"

@@ -75,7 +75,11 @@ class Peering:
 
     @cached_property
     def _distances(self) -> dict[int, int]:
-        """The preference rank of each ring distance. The first four give a low-diameter graph."""
+        """Map each distance on the ring of nodes to its rank as a choice of peer; lower is better.
+
+        With N nodes, the distances 1, N^(1/4), N^(1/2) and N^(3/4) come first, which gives a low-diameter
+        graph. The others follow in a shuffled order that is the same on all nodes.
+        """
         count = len(self.config.names)
         half = max(1, count // 2)
         preferred = [1, *(max(1, round(count ** (step / 4))) for step in (1, 2, 3))]
@@ -89,7 +93,9 @@ class Peering:
         names = self.config.names
         count, peer_index = len(names), names.index(name)
         index_gap = abs(peer_index - self.config.number)
-        return (self._distances.get(min(index_gap, count - index_gap), count), peer_index)
+        ring_distance = min(index_gap, count - index_gap)
+        distance_rank = self._distances.get(ring_distance, count)
+        return (distance_rank, peer_index)
 
     @cached_property
     def preferences(self) -> dict[str, tuple[int, int]]:
@@ -98,6 +104,7 @@ class Peering:
 
     def wanted(self) -> list[str]:
         """Return the nodes with known addresses, most preferred first."""
+        # Addresses are never removed, so the cached order is stale only if their number has changed.
         if len(self._by_preference) != len(self.addresses):
             self._by_preference = sorted(self.addresses, key=self.preferences.__getitem__)
         return self._by_preference
@@ -149,13 +156,16 @@ class Peering:
         self._greet(link, now)
 
     def on_accepted(self, number: int, now: Now) -> None:
-        """Register an inbound connection, or close it if too many are waiting for a hello."""
+        """Register an inbound connection with the link ID ``number``, unless too many await their hello.
+
+        An inbound link has no name until its hello arrives.
+        """
         waiting = sum(1 for link in self.links.values() if link.name is None)
         if waiting >= 4 * self.config.max_peers:
             self.out.append(Close(number))
             return
         self.links[number] = PeerLink(
-            number, None, outbound=False, opened=now.mono, heard=now.mono, connected=True
+            id=number, name=None, outbound=False, opened=now.mono, heard=now.mono, connected=True
         )
 
     def _greet(self, link: PeerLink, now: Now) -> None:
@@ -173,6 +183,7 @@ class Peering:
             return self.refuse(link, hello.name, "it belongs to another network", now)
         if link.outbound and hello.name != link.name:
             return self.refuse(link, hello.name, "expected a different node at this address", now)
+        # Keep only one link per peer.
         existing_link = self.linked().get(hello.name)
         if existing_link is not None and existing_link is not link:
             if self._keeps_old_link(existing_link, link, now):
@@ -180,6 +191,7 @@ class Peering:
                 return False
             self.drop(existing_link, now, quiet=True)
         if not link.outbound and not self.room_for(hello.name, now):
+            # At the peer limit, reject the peer, but give it other addresses to try.
             self.out.append(Send(link.id, Frame(full=True, peers=self.addresses)))
             self.drop(link, now, quiet=True)
             return False
@@ -195,6 +207,7 @@ class Peering:
         If both are recent, the nodes dialed simultaneously, and the link dialed by the lower-indexed node
         wins. Otherwise the peer has lost the old link, and the new one wins.
         """
+        # An inbound link beats this node's own dial that has not connected yet.
         if not old.connected and not new.outbound:
             return False
         if now.mono - old.opened > DIAL_S:
@@ -249,7 +262,8 @@ class Peering:
         self.failures[name] = failures + 1
         base_s = BACKOFF_S[min(failures, len(BACKOFF_S) - 1)]
         stagger_s = 0.3 if self.config.number > self.config.names.index(name) else 0.0
-        return base_s * (0.75 + 0.5 * self._rng.random()) + stagger_s
+        jitter_factor = 0.75 + 0.5 * self._rng.random()  # ±25%
+        return base_s * jitter_factor + stagger_s
 
     # -- peer clock check --
 
@@ -257,6 +271,7 @@ class Peering:
         """Estimate the peer's clock offset from a round trip; bring the link up or refuse the peer."""
         ping_sent_at, peer_wall = pong
         round_trip_s = now.mono - ping_sent_at
+        # Ignore an implausible round trip, and a peer that has not identified itself.
         if not 0 <= round_trip_s <= DEAD_S * 2 or link.name is None:
             return
         link.offset = peer_wall + round_trip_s / 2 - now.wall
@@ -321,6 +336,7 @@ class Peering:
             return missing
         if self._peers_down_since is None:
             self._peers_down_since = now.mono
+        # After two dial timeouts, dial one substitute for each preferred peer that is down and has none yet.
         if now.mono - self._peers_down_since > 2 * DIAL_S:
             substitutes = by_preference[self.config.max_peers :]
             down_count -= sum(1 for name in substitutes if name in linked)

@@ -175,7 +175,10 @@ class Simulation:
         self.machines[name].clock = offset if callable(offset) else (lambda _: offset)
 
     def cut(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """Replace the set of blocked (source, destination) pairs."""
+        """Replace the set of blocked (source, destination) pairs.
+
+        Data that a partition held back on a connection (``held``) is sent again if that is now unblocked.
+        """
         self.cuts = set(pairs)
         for wire in list(self.wires):
             if wire.held and not self._severed(wire):
@@ -212,13 +215,13 @@ class Simulation:
         if machine.core is None:
             return False
         try:
-            machine.core.facts(self.now(name))
+            machine.core.facts(self.now(name))  # only to detect a hung node
         except Unanswered:
             return None
         if not machine.core.has_room():
             return False
         self._handle(machine, Submitted(transaction))
-        if machine.core is None:
+        if machine.core is None:  # the node crashed while handling it
             return None
         self.accepted[transaction] = None
         return True
@@ -243,7 +246,9 @@ class Simulation:
 
     def now(self, name: str) -> Now:
         """Return the current time on a node's clocks."""
-        return Now(GENESIS + self.t + self.machines[name].clock(self.t), 1000.0 + self.t)
+        clock_offset_s = self.machines[name].clock(self.t)
+        # The origin of the monotonic clock is arbitrary.
+        return Now(wall=GENESIS + self.t + clock_offset_s, mono=1000.0 + self.t)
 
     def facts(self, name: str) -> dict[str, Any]:
         """Return a node's status API response; empty if the node is down."""
@@ -261,6 +266,7 @@ class Simulation:
     # -- time --
 
     def _schedule(self, t: float, action: Callable[[], None]) -> None:
+        """Queue an action for the time ``t``, or now if that has passed. Ties run in the order queued."""
         heapq.heappush(self._heap, (max(t, self.t), next(self._order), action))
 
     def _schedule_tick(self, machine: Machine, t: float) -> None:
@@ -286,6 +292,7 @@ class Simulation:
             machine.inbox.append(event)
             return
         self._handle(machine, event)
+        # As in a real node, ticks are at least a twentieth of a layer apart.
         soon = max(self.t, machine.last_tick + machine.config.layer_s / 20)
         if soon < machine.next_tick:
             self._schedule_tick(machine, soon)
@@ -309,7 +316,11 @@ class Simulation:
             self._check_finality(name)
 
     def _check_finality(self, name: str) -> None:
-        """Check a node's finalized blocks against all earlier reports, for conflicts and regressions."""
+        """Check a node's finalized blocks against all earlier reports, for conflicts and regressions.
+
+        ``final`` maps height → block hash → the nodes that reported it. Two hashes at one height are recorded
+        in ``conflicts``, and a finalized height that fell in ``backs``.
+        """
         facts = self.facts_or_empty(name)
         if not facts:
             return
@@ -356,7 +367,8 @@ class Simulation:
         name = self._name_by_address.get(action.address)
         if name is None:
             return  # no node has this address, so the dial times out
-        wire = Wire((machine.config.name, name), [action.link, None])
+        # The dialing node is side 0. The peer has no link ID until it accepts.
+        wire = Wire(ends=(machine.config.name, name), link=[action.link, None])
         machine.links[action.link] = (wire, 0)
         self.wires.append(wire)
         self._schedule(self.t + self._delay(), lambda: self._complete_dial(machine, wire, machine.life))
@@ -386,6 +398,7 @@ class Simulation:
         if self._severed(wire) or wire.held:
             wire.held.append((side, data))
             return
+        # ``last`` is the latest arrival time in each direction, which later data must not overtake.
         arrival = max(wire.last[side], self.t + self._delay())
         wire.last[side] = arrival
         self._schedule(arrival, lambda: self._arrive(wire, side, data))

@@ -37,7 +37,11 @@ def enter(namespace: int) -> None:
 
 
 def run_child(request: dict[str, Any], namespace: int, gate: int) -> NoReturn:
-    """Run the forked child: setsid, redirect stdio, enter the namespace, await the gate, start."""
+    """Run a node in the forked child, in its own session and with its output in the request's log file.
+
+    ``namespace`` is the descriptor of its network namespace. ``gate`` is a pipe: the node starts once a byte
+    arrives on it, and exits without starting on EOF.
+    """
     code = 1
     try:
         os.setsid()
@@ -81,6 +85,7 @@ class Spawner:
 
     def serve(self) -> None:
         """Fork nodes on request and report their exits, until EOF."""
+        # SIGCHLD wakes the poll through a socket pair. That needs a handler, even one that does nothing.
         signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         watch = select.poll()
@@ -102,13 +107,14 @@ class Spawner:
 
     def _read_requests(self) -> bool:
         """Read and handle available requests. Return False on EOF or an overlong line."""
-        ancillary_size = socket.CMSG_SPACE(64 * 4)
+        ancillary_size = socket.CMSG_SPACE(64 * 4)  # room for 64 descriptors of 4 bytes each
         try:
             data, ancillary, _, _ = self._sock.recvmsg(1 << 16, ancillary_size, socket.MSG_CMSG_CLOEXEC)
         except InterruptedError:
             return True
         except ConnectionError:
             return False
+        # Queue the attached descriptors, ignoring a truncated one; each request takes two.
         for level, kind, body in ancillary:
             if level == socket.SOL_SOCKET and kind == socket.SCM_RIGHTS:
                 fds = array.array("i")

@@ -74,8 +74,10 @@ def _parse_head(head: bytes) -> _Head:
             raise _Rejected(400)
         name, value = name.lower(), value.strip().lower()
         if name == "connection":
+            # Keep-alive is the default in HTTP/1.1, and must be requested in HTTP/1.0.
             parsed.keep = value != "close" and (parsed.keep or value == "keep-alive")
         elif name == "content-length" and value.isdecimal() and value.isascii():
+            # A very long number is not parsed, but counts as too large.
             parsed.length = int(value) if len(value) < 10 else MAX_BODY + 1
         elif name in ("transfer-encoding", "content-length"):
             raise _Rejected(413 if name == "transfer-encoding" else 400)
@@ -143,25 +145,29 @@ class StatusServer:
         self._send(client)
 
     def _answer_requests(self, client: _Client) -> None:
-        """Parse the complete requests in a client's buffer, and queue their responses."""
+        """Parse the complete requests in a client's buffer (``got``), and queue their responses.
+
+        An incomplete request stays in the buffer. An invalid one gets an error, and closes the connection.
+        """
         while not client.closing and len(client.unsent) < MAX_UNSENT:
-            end = client.got.find(b"\r\n\r\n")
-            if end < 0 and len(client.got) <= MAX_REQUEST:
+            head_end = client.got.find(b"\r\n\r\n")
+            if head_end < 0 and len(client.got) <= MAX_REQUEST:
                 return
             try:
-                if end < 0 or end > MAX_REQUEST:
+                if head_end < 0 or head_end > MAX_REQUEST:
                     raise _Rejected(431)
-                head = _parse_head(bytes(client.got[:end]))
-                start, end = end + 4, end + 4 + head.length
-                if len(client.got) < end:
+                head = _parse_head(bytes(client.got[:head_end]))
+                body_start = head_end + 4  # after the blank line
+                body_end = body_start + head.length
+                if len(client.got) < body_end:
                     return
-                posted = bytes(client.got[start:end]) if head.method == "POST" else None
-                del client.got[:end]
+                posted = bytes(client.got[body_start:body_end]) if head.method == "POST" else None
+                del client.got[:body_end]
                 status, value = self._handler(head.path, posted)
             except Unanswered:
                 return
             except _Rejected as rejection:
-                head = _Head("GET", "", keep=False)
+                head = _Head(method="GET", path="", keep=False)
                 status, value = rejection.status, {"error": _REASONS[rejection.status]}
                 client.got.clear()
             client.closing = not head.keep

@@ -93,9 +93,8 @@ class ActivityServer:
                     os.kill(fork_server.pid, signal.SIGKILL)
         deadline = time.monotonic() + 2 * GONE_WITHIN_S
         rollback_pids = frozenset(self._rollback_pids)
-        while (
-            reap()[1] and descendants(os.getpid(), rollback_pids) and time.monotonic() < deadline
-        ):  # reap()[1]: whether any child is left
+        # Give the guards time to clean up. ``reap()[1]`` is whether any child process remains.
+        while reap()[1] and descendants(os.getpid(), rollback_pids) and time.monotonic() < deadline:
             time.sleep(0.005)
         kill_and_reap(GONE_WITHIN_S, rollback_pids)
 
@@ -112,7 +111,8 @@ class ActivityServer:
             *(server.tells for server in self._fork_servers.values()),
         ):
             poll.register(descriptor, select.POLLIN)
-        ready = {fd for fd, _ in poll.poll(1000 * WAKE_S if self._pending or self._fork_servers else None)}
+        timeout_ms = 1000 * WAKE_S if self._pending or self._fork_servers else None
+        ready = {fd for fd, _ in poll.poll(timeout_ms)}
         for pid in self._supervisor_pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
@@ -203,6 +203,7 @@ class ActivityServer:
         self._start(Task(str(activity.get("name")), work, CHECK_WITHIN_S, self._context.hide), on_checked)
 
     def _start_fork_server(self, modules: tuple[str, ...]) -> None:
+        """Start a copy of this server that preloads ``modules``, unless one exists already."""
         if modules not in self._fork_servers:
             context = self._context
             self._fork_servers[modules] = start_fork_server(
@@ -215,7 +216,8 @@ class ActivityServer:
         responses = fork_server.read_responses()
         if responses is None:  # the fork server exited; later probes run without it
             del self._fork_servers[modules]
-            self._guards -= reap()[0]
+            reaped_pids, _ = reap()
+            self._guards -= reaped_pids
             # ``owed`` holds the IDs of the requests that it never answered.
             responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.owed]
         for response in responses:
@@ -260,7 +262,7 @@ class ActivityServer:
         self._pending[guarded.answer] = _Pending(callback, guarded.stop)
 
     def _read_response(self, descriptor: int) -> None:
-        """Read the next chunk of a response, and complete the request at EOF."""
+        """Read the next chunk of a task's result. At EOF, pass the result to its callback (``then``)."""
         pending = self._pending[descriptor]
         data = os.read(descriptor, _CHUNK)
         pending.output += data
@@ -269,7 +271,8 @@ class ActivityServer:
         os.close(descriptor)
         os.close(pending.stop)
         del self._pending[descriptor]
-        self._guards -= reap()[0]
+        reaped_pids, _ = reap()
+        self._guards -= reaped_pids
         if pending.output:
             pending.then(json.loads(pending.output))
             return
@@ -278,6 +281,7 @@ class ActivityServer:
         pending.then(_killed_result())
 
     def _respond(self, message: Message, **fields: Any) -> None:
+        """Write the response to the request ``message`` as one JSON line, continuing after partial writes."""
         data = json.dumps({"id": message["id"], **fields}).encode() + b"\n"
         while data:
             data = data[os.write(self._response_fd, data) :]

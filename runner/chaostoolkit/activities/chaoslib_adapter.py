@@ -113,7 +113,11 @@ def import_modules(place: Mapping[str, Any]) -> None:
 
 
 def find_program(provider: Mapping[str, Any]) -> None:
-    """Check a program expected in the scenario's directory. Raises ActivityError naming the directory."""
+    """Raise ActivityError, with a remedy, if a process activity's local program cannot be run.
+
+    Relative paths start at the working directory, which is the scenario's. Other missing programs are left
+    to chaoslib's own validation.
+    """
     path = provider.get("path")
     if provider.get("type") != "process" or not isinstance(path, str) or shutil.which(path):
         return
@@ -185,7 +189,11 @@ def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:
 
 
 def _status_error(activity: Mapping[str, Any], output: Any, hide: Callable[[str], str]) -> str:
-    """Describe a failing exit code or HTTP status, which chaoslib only warns about; else empty."""
+    """Describe an activity's failing exit code or HTTP status, or return an empty string.
+
+    chaoslib only warns about these. For a program, the text ends with the tail of its stderr, from which
+    ``hide`` removes secrets.
+    """
     kind = activity["provider"]["type"]
     if kind == "python" or not is_error(kind, output["status"]):
         return ""
@@ -202,13 +210,17 @@ def is_error(kind: str, status: int) -> bool:
 
 def _was_not_run(activity: Mapping[str, Any], output: Any) -> bool:
     """Return whether a shell, ``env`` or ``seatrial exec`` could not find or run the program."""
+    # By convention, exit code 126 means "not executable" and 127 "not found".
     return activity["provider"]["type"] == "process" and output["status"] in (126, 127)
 
 
 def _check_tolerance(
     activity: Mapping[str, Any], output: Any, context: ActivityContext
 ) -> tuple[bool | None, str]:
-    """Return (tolerance met, reason); the result is None if it cannot be determined."""
+    """Check a probe's output against its tolerance; return (whether it is met, error text).
+
+    The first item is None if there is no tolerance, or if the check failed, which the text then explains.
+    """
     from chaoslib import substitute
     from chaoslib.hypothesis import within_tolerance
 

@@ -31,7 +31,7 @@ class ImportSideEffects:
 
     def anything(self) -> bool:
         """Return whether there are extra threads, children, or connections new since construction."""
-        # reap()[1] is whether any child process remains.
+        # /proc/self/task has one entry per thread. reap()[1] is whether any child process remains.
         return len(os.listdir("/proc/self/task")) > 1 or reap()[1] or bool(_connections() - self._before)
 
 
@@ -89,6 +89,7 @@ def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None
     pid = os.fork()
     if pid == 0:
         try:
+            # An import may hang, so until the imports are done, the parent's exit kills this process.
             set_parent_death_signal(signal.SIGKILL)
             for fd in map(int, os.listdir("/proc/self/fd")):
                 if fd not in (0, 1, 2, request_read, response_write):
@@ -96,6 +97,7 @@ def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None
                         os.close(fd)
             become_subreaper()
             _import(modules)
+            # From now on it must survive its parent, and even resume if stopped, to clean up its activities.
             set_parent_death_signal(signal.SIGCONT)
             os.write(response_write, _READY)
             serve(request_read, response_write)
@@ -108,13 +110,13 @@ def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None
 
 def _import(modules: tuple[str, ...]) -> None:
     """Import modules with output suppressed, since the ``check`` request already logged it."""
-    saved_fds, null_fd = (os.dup(1), os.dup(2)), os.open(os.devnull, os.O_WRONLY)
+    saved_stdout, saved_stderr, null_fd = os.dup(1), os.dup(2), os.open(os.devnull, os.O_WRONLY)
     for fd in (1, 2):
         os.dup2(null_fd, fd)
     for module in modules:
         importlib.import_module(module)
-    for fd, stream in ((1, sys.stdout), (2, sys.stderr)):
+    for fd, stream, saved_fd in ((1, sys.stdout, saved_stdout), (2, sys.stderr, saved_stderr)):
         stream.flush()
-        os.dup2(saved_fds[fd - 1], fd)
-    for descriptor in (*saved_fds, null_fd):
+        os.dup2(saved_fd, fd)
+    for descriptor in (saved_stdout, saved_stderr, null_fd):
         os.close(descriptor)

@@ -18,7 +18,7 @@ _CHUNK = 1 << 16
 
 
 def install_limit() -> None:
-    """Patch chaoslib's process provider to use ``run``."""
+    """Make chaoslib's process provider call this module's size-limited ``run`` as ``subprocess.run``."""
     from chaoslib.provider import process
 
     vars(process)["subprocess"] = SimpleNamespace(**{**vars(subprocess), "run": run})

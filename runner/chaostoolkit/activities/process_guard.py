@@ -184,7 +184,11 @@ class _Guard:
         return response
 
     def _poll(self, within_s: float, *extra_fds: int) -> set[int]:
-        """Poll and read the response and output pipes; return the ready descriptors."""
+        """Wait up to ``within_s``, read the worker's result and output, and return the ready descriptors.
+
+        The server's liveness pipe and ``extra_fds`` are polled too, but not read. At EOF, the descriptor of
+        the result or output pipe is set to -1, so that it is no longer polled.
+        """
         poll = select.poll()
         for descriptor in (
             self._liveness_fd,
@@ -220,7 +224,7 @@ class _Guard:
 
 
 def _describe_exit(child: int) -> str:
-    """Describe how a child process exited."""
+    """Describe how the child process with this PID exited, without reaping it."""
     status = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
     if status is None or status.si_code == os.CLD_EXITED:
         return f"its process exited with code {status.si_status if status else '?'}"
@@ -231,7 +235,8 @@ def _describe_exit(child: int) -> str:
 def _memory_mb(pid: int) -> float:
     """Return a process's resident memory in MiB, or 0 if it cannot be read."""
     with suppress(OSError, IndexError), open(f"/proc/{pid}/statm") as statm:
-        return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / _MB
+        resident_pages = int(statm.read().split()[1])
+        return resident_pages * os.sysconf("SC_PAGE_SIZE") / _MB
     return 0.0
 
 
@@ -242,6 +247,7 @@ def _run_worker(task: Task, response_fd: int, output_fd: int) -> NoReturn:
     # The task must give way to the network under test.
     if task.yields:
         _lower_priority()
+    # Restore the default handling of the signals that the guard ignores.
     for signal_number in _SIGNALS:
         signal.signal(
             signal_number, signal.default_int_handler if signal_number == signal.SIGINT else signal.SIG_DFL
@@ -297,7 +303,10 @@ class _OutputLogger:
         self._skipping_long_line = False
 
     def take(self, data: bytes) -> None:
-        """Process the next chunk of output."""
+        """Log the lines that this chunk of output completes, and buffer the rest.
+
+        If the buffer outgrows ``MAX_LINE_BYTES``, a notice is logged, and that line is skipped to its end.
+        """
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
             if not self._skipping_long_line:
@@ -315,6 +324,7 @@ class _OutputLogger:
         self._partial_line = b""
 
     def _log_line(self, line: bytes) -> None:
+        """Write a line to stderr, redacted and prefixed with the task's name, until the log limit is hit."""
         if self._written > MAX_LOGGED_CHARS:
             return
         text = f"{self._task.name}: {self._task.hide(line.decode(errors='replace'))}\n"

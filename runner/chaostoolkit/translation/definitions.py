@@ -16,17 +16,22 @@ def mentions(raw: Any, names: Collection[str]) -> bool:
     """Return whether part of a scenario contains one of the names, alone or as in ``split.a``."""
     if isinstance(raw, str):
         return raw.partition(".")[0] in names
-    parts = raw.values() if isinstance(raw, Mapping) else raw if isinstance(raw, list | tuple) else ()
-    return any(mentions(part, names) for part in parts)
+    if isinstance(raw, Mapping):
+        return any(mentions(part, names) for part in raw.values())
+    if isinstance(raw, list | tuple):
+        return any(mentions(part, names) for part in raw)
+    return False
 
 
 def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
     """Return a resolved scenario in which each definition that depends on a step is written out."""
     independent, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
+    # A definition may depend on a step through another definition, so repeat until no more are found.
     while dependent := [name for name, raw in independent.items() if mentions(raw, {*steps, *inlined})]:
         inlined |= {name: independent.pop(name) for name in dependent}
 
     def expand(raw: Any) -> Any:
+        """Replace the names of inlined definitions by their content, in conditions and in ``roll``."""
         if isinstance(raw, Mapping):
             return {key: expand(item) if key in (*_CONDITIONS, "roll") else item for key, item in raw.items()}
         if isinstance(raw, list | tuple):

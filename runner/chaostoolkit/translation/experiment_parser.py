@@ -30,7 +30,11 @@ class ExperimentError(ValueError):
 def _duplicate_key(keys: list[str]) -> str:
     """Return the first duplicate key, or an empty string."""
     seen: set[str] = set()
-    return next((key for key in keys if key in seen or seen.add(key)), "")  # type: ignore[func-returns-value]
+    for key in keys:
+        if key in seen:
+            return key
+        seen.add(key)
+    return ""
 
 
 class _Loader(yaml.CSafeLoader):
@@ -139,8 +143,10 @@ def _to_plain_data(value: Any, file: str, path: tuple[str, ...], budget: list[in
         }
     if isinstance(value, list):
         return [_to_plain_data(v, file, (*path, str(i)), budget) for i, v in enumerate(value)]
+    # A minus sign counts as one of the digits.
     if isinstance(value, int) and not -(10 ** (DIGITS - 1)) < value < 10**DIGITS:
         raise ExperimentError(f"{location}: a number of more than {DIGITS} digits: put it in quotes")
+    # Only NaN differs from itself.
     if isinstance(value, float) and (value != value or abs(value) == float("inf")):
         raise ExperimentError(f"{location}: {value} is not a finite number")
     if isinstance(value, datetime.date):

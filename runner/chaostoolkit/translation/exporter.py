@@ -99,6 +99,11 @@ class _Export:
     """The steps that start only when the method reaches them."""
 
     def __post_init__(self) -> None:
+        """Derive the remaining fields from the scenario, and omit the abort rules that name a step.
+
+        ``around`` gets the configuration and secrets, and ``foreign`` the names of the steps that are Chaos
+        Toolkit activities.
+        """
         toolkit_section = self.scenario.resolved.get("chaostoolkit") or {}
         configuration = {**self._parameters(), **toolkit_section.get("configuration", {})}
         context = {"configuration": configuration, "secrets": toolkit_section.get("secrets")}
@@ -118,7 +123,10 @@ class _Export:
         self.left_out.append(Omission(label, why))
 
     def _parameters(self) -> dict[str, Any]:
-        """Return the parameters that Chaos Toolkit parts use; the others are already inlined."""
+        """Return the scenario parameters that its Chaos Toolkit parts use as variables.
+
+        The values of the others are already inlined, so each of those is recorded as an omission.
+        """
         used = set(variables(self.scenario.resolved))
         for name, value in self.scenario.parameters.items():
             if name not in used:
@@ -188,13 +196,13 @@ class _Export:
             else:
                 self.reached.add(step.name)
                 awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
-                # The start time is uncertain if it depends on the end of an activity that is not the previous
-                # step, or if the pause follows an activity of unknown duration.
-                if (
-                    uncertain_step := (awaited_step if awaited_step != previous_step else "")
-                    if awaited_step in self.foreign
-                    else unbounded_step
-                ):
+                if awaited_step in self.foreign:
+                    # The method waits for an activity's end only if it is the previous step.
+                    uncertain_step = awaited_step if awaited_step != previous_step else ""
+                else:
+                    # The pause may follow an activity of unknown duration.
+                    uncertain_step = unbounded_step
+                if uncertain_step:
                     self.omit(
                         f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown"
                     )
@@ -217,7 +225,11 @@ class _Export:
         return None if start is None or start.name in self.reached else {"at": str(start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
-        """Build an activity that starts ``wait_s`` after the method reaches it."""
+        """Build the activity for a step that starts ``wait_s`` seconds after the method reaches it.
+
+        ``raw`` is the step as written in the scenario. The wait becomes a ``before`` pause, unless the
+        activity has its own.
+        """
         if embedded := step.fault.toolkit_activity():
             activity = {"type": embedded["type"], **embedded}
             self.foreign_part(f"'{step.name}'", activity)
@@ -232,7 +244,8 @@ class _Export:
                 "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
             )
         wait_s = round(wait_s, 3)
-        pause = {"before": int(wait_s) if wait_s.is_integer() else wait_s} if wait_s else {}
+        before_s = int(wait_s) if wait_s.is_integer() else wait_s  # write 5 instead of 5.0
+        pause = {"before": before_s} if wait_s else {}
         pauses = {**pause, **activity.get("pauses", {})}
         return {**activity, **({"pauses": pauses} if pauses else {})}
 
@@ -267,8 +280,12 @@ def _probes(raw: Any) -> Iterator[Mapping[str, Any]]:
     """Yield all Chaos Toolkit probes nested in part of a scenario."""
     if isinstance(raw, Mapping) and isinstance(raw.get("probe"), Mapping):
         yield raw["probe"]
-    for part in raw.values() if isinstance(raw, Mapping) else raw if isinstance(raw, list | tuple) else ():
-        yield from _probes(part)
+    if isinstance(raw, Mapping):
+        for part in raw.values():
+            yield from _probes(part)
+    elif isinstance(raw, list | tuple):
+        for part in raw:
+            yield from _probes(part)
 
 
 def _keys(raw: Any) -> set[str]:

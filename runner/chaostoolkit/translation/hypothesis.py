@@ -53,7 +53,11 @@ class Hypothesis:
     """How long Chaos Toolkit, which calls the probes in turn, would wait for those that can block."""
 
     def take(self, raw: Any, number: int) -> None:
-        """Convert the next probe; ``number`` counts from 1."""
+        """Convert the hypothesis's next probe, ``raw``; ``number`` is its position, counted from 1.
+
+        One of Seatrial's probes becomes an expectation, and a third-party probe becomes a predicate. Parts
+        that cannot be converted are recorded in ``left_out``.
+        """
         if isinstance(raw, Mapping) and str(raw.get("ref")) in self.activities:
             raw = self.activities[str(raw["ref"])]
         name = raw.get("name") if isinstance(raw, Mapping) else None
@@ -70,6 +74,7 @@ class Hypothesis:
         fields = third_party.supported_fields(raw, Probe, label, self.left_out)
         if fields is not None:
             self._allow_blocking(fields)
+            # "type: probe" is implied in a predicate.
             self.predicates.append(
                 {"probe": {k: v for k, v in fields.items() if (k, v) != ("type", "probe")}}
             )
@@ -78,12 +83,14 @@ class Hypothesis:
         """Add the time for which a probe may wait to ``blocking_s``, and let each call last that long."""
         provider = probe["provider"]
         arguments = provider.get("arguments") if provider["type"] == "python" else None
-        declared = (arguments if isinstance(arguments, Mapping) else provider).get("timeout")
-        wait_s = self._seconds(declared) or self._seconds(probe.get("timeout"))
+        # A Python function may take its timeout as an argument; other providers have it as a setting.
+        declared_timeout = (arguments if isinstance(arguments, Mapping) else provider).get("timeout")
+        wait_s = self._seconds(declared_timeout) or self._seconds(probe.get("timeout"))
         if not wait_s and provider["type"] != "http" and NO_TIMEOUT_NOTE not in self.notes:
             self.notes.append(NO_TIMEOUT_NOTE)
         if wait_s > PROBE_S or provider["type"] != "http":  # a short HTTP timeout only bounds a request
             self.blocking_s += wait_s
+        # By default, a call is terminated after ``PROBE_S``, which would cut a longer wait short.
         if wait_s > PROBE_S and not isinstance(provider.get("timeout"), int | float):
             probe.setdefault("timeout", wait_s + TIMEOUT_MARGIN_S)
 
@@ -121,6 +128,8 @@ class Hypothesis:
             self.left_out.append(Omission("the hypothesis", "the experiment's runtime strategy skips it"))
             self.predicates = []
             return
+        # ``STEADY`` is the name under which the scenario defines the probes. Without timeline ``steps``,
+        # they can be checked only before the faults.
         if not steps or strategy not in ("after-method-only", "during-method-only"):
             deadline_field = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
             self.expect.insert(0, {"before": "faults", **deadline_field, "that": STEADY})
@@ -130,10 +139,18 @@ class Hypothesis:
             self.expect.append({"always": STEADY})
 
     def _deadline(self, pause_s: float) -> str:
-        """Return the recovery deadline, and note its source unless it is simply the final pause."""
-        deadline = seconds(pause_s + self.blocking_s if pause_s else max(RECOVERY_S, self.blocking_s))
-        if self.blocking_s > (0.0 if pause_s else RECOVERY_S):
-            source = "the final pause plus " * bool(pause_s) + "the timeouts of its probes"
+        """Return the recovery deadline, and note its source unless it is simply the final pause.
+
+        ``pause_s`` is the method's final pause, and ``blocking_s`` the time for which its probes may block.
+        """
+        if pause_s:
+            deadline = seconds(pause_s + self.blocking_s)
+            is_extended_by_probes = self.blocking_s > 0.0
+        else:
+            deadline = seconds(max(RECOVERY_S, self.blocking_s))
+            is_extended_by_probes = self.blocking_s > RECOVERY_S
+        if is_extended_by_probes:
+            source = ("the final pause plus " if pause_s else "") + "the timeouts of its probes"
             self.notes += [DEADLINE_NOTE.format(deadline=deadline, source=source), POLLING_NOTE]
         elif not pause_s:
             source = "the default, because the method does not end with a pause"

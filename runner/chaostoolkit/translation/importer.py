@@ -130,7 +130,10 @@ def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _reserved_names(network: Any, file: str) -> set[str]:
-    """Return the names that steps cannot use."""
+    """Return the names that steps cannot use: keywords, and the network's units, groups and nodes.
+
+    Raises ExperimentError if ``network``, the scenario's value for that key, is invalid.
+    """
     reserved = {*RESERVED, *AMOUNTS, *CLOCK_UNITS, STEADY}
     if network is None:
         return reserved
@@ -148,7 +151,8 @@ def _import_title(state: _Import) -> None:
     title = " ".join(str(state.experiment.get("title") or "").split())
     description = " ".join(str(state.experiment.get("description") or "").split())
     if "name" not in state.data:
-        if name := third_party.Names().make(title, "").replace("_", "-"):
+        # The name is a slug of the title. If that loses information, the title goes into the description.
+        if name := third_party.Names().make(title, otherwise="").replace("_", "-"):
             state.data["name"] = name
         if title and title != name and title not in description:
             description = f"{title}{'' if title[-1] in '.?!' else '.'} {description}".strip()
@@ -168,6 +172,7 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
         *state.experiment["method"],
         *(rollbacks if isinstance(rollbacks, list) else []),
     ]
+    # Index the activities for ``ref``. The order is reversed so that the first of two equal names wins.
     state.activities |= {
         str(activity["name"]): activity
         for activity in reversed(all_activities)
@@ -180,7 +185,11 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     for number, raw in enumerate(probes, 1):
         hypothesis.take(raw, number)
     for number, raw in enumerate(state.experiment["method"], 1):
-        (hypothesis if seatrial_activities.func_of(raw).startswith("probes.") else method).take(raw, number)
+        # Seatrial's own probes become expectations, even if they are in the method.
+        if seatrial_activities.func_of(raw).startswith("probes."):
+            hypothesis.take(raw, number)
+        else:
+            method.take(raw, number)
     strategy = _strategy(state, "hypothesis")
     if strategy not in _STRATEGIES:
         reason = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
@@ -254,6 +263,7 @@ def _convert_rollback(state: _Import, raw: Any, number: int) -> dict[str, Any] |
         state.omit(f"'background' of {label}", "rollbacks are run one after another")
         raw = {k: v for k, v in raw.items() if k != "background"}
     fields = third_party.supported_fields(raw, Activity, label, state.left_out)
+    # "type: action" is the default, so it is left out.
     return fields and {k: v for k, v in fields.items() if (k, v) != ("type", "action")}
 
 
@@ -283,6 +293,7 @@ def _render(state: _Import) -> str:
     lines += ["# Left out:"] if state.left_out else []
     for item in state.left_out:
         first, *rest = yaml_writer.comment(str(item))
+        # Turn the comment into a list item; ``[2:]`` removes each line's "# ".
         lines += [f"# - {first[2:]}", *(f"#   {line[2:]}" for line in rest)]
     for note in state.notes:
         lines += yaml_writer.comment(f"Note: {note}")

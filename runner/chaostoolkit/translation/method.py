@@ -43,11 +43,16 @@ class Method:
     """The next step's start condition (``when``, ``within``)."""
 
     def take(self, raw: Any, number: int) -> None:
-        """Convert the method's next activity; ``number`` counts from 1."""
+        """Append the step for the method's next activity, ``raw``, or record why it is left out.
+
+        ``number`` is its position, counted from 1. ``anchor`` and ``pause_s`` give the next step's start
+        time, and ``until`` its start condition from a preceding ``wait``.
+        """
         given_name = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
         label = f"activity '{given_name}'" if given_name else f"activity {number} of the method"
         raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
+            # This call only records the omission.
             third_party.supported_fields(raw, Activity, label, self.left_out)
             return
         before_s, after_s, unresolved_pauses = _pauses(raw.get("pauses"))
@@ -60,7 +65,8 @@ class Method:
         )
         if fields is None:
             return
-        name = self.names.make(raw.get("name"), "activity")
+        name = self.names.make(raw.get("name"), otherwise="activity")
+        # Leave out the fields that only repeat the step's name or the default type.
         if fields.get("name") == name:
             del fields["name"]
         if fields.get("type") == "action":
@@ -99,7 +105,12 @@ class Method:
             self.anchor, self.pause_s = name, after_s
 
     def _wait(self, arguments: Mapping[str, Any], label: str, before_s: float, after_s: float) -> None:
-        """Apply a ``wait`` action's time or condition to the next step."""
+        """Apply a ``wait`` action's time or condition to the next step.
+
+        That step starts ``pause_s`` after ``anchor``, once the condition ``until`` holds. ``before_s`` and
+        ``after_s`` are the action's own pauses. A time whose anchor is ``steady`` is absolute: it counts from
+        the start of the timeline.
+        """
         if "at" in arguments:
             try:
                 start = parse_moment(arguments["at"])
@@ -127,7 +138,10 @@ class Method:
         offset_s = self.pause_s + more_s
         if not self.anchor:
             return seconds(offset_s)
-        return self.anchor + (f" {'+' if offset_s > 0 else '-'} {seconds(abs(offset_s))}" if offset_s else "")
+        if not offset_s:
+            return self.anchor
+        sign = "+" if offset_s > 0 else "-"
+        return f"{self.anchor} {sign} {seconds(abs(offset_s))}"
 
 
 def _pauses(raw: Any) -> tuple[float, float, dict[str, Any]]:

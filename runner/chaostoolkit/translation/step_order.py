@@ -29,6 +29,7 @@ def _start_s(
 
     The start times of the step and of the steps that it is anchored to are cached in ``start_times``.
     """
+    # Follow the anchors back to a step whose start is known, then compute the start times forwards.
     chain = [step]
     while (anchor := _anchor_step(chain[-1], steps)) is not None and anchor.name not in start_times:
         chain.append(anchor)
@@ -58,9 +59,11 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float:
 
 
 def without(step: Step, other: Step) -> Moment | None:
-    """Rewrite a time relative to the start of ``other`` so that it does not name ``other``.
+    """Return the start time of ``step``, which is relative to ``other``, in terms of that step's own anchor.
 
-    Return None if a single ``at`` expression cannot represent it.
+    For example, ``b + 2s`` becomes ``a + 5s`` if ``b`` starts at ``a + 3s``. Return None if a single ``at``
+    cannot express it: ``step`` is not relative to a start, ``other`` has no ``at``, or an offset (``plus``)
+    is in protocol units such as blocks.
     """
     at, base = step.at, other.at
     if at is None or at.anchor != "start" or base is None or base.plus.is_protocol or at.plus.is_protocol:

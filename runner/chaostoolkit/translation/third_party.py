@@ -59,7 +59,7 @@ def problems(raw: Any, cls: Any) -> str:
 
     def locate(loc: Loc, key: bool) -> Position:
         # There is no file, so a position's file name carries the path of the key.
-        return Position(".".join(map(str, loc)), 1, int(key))
+        return Position(file=".".join(map(str, loc)), line=1, column=int(key))
 
     report = Report(locate)
     validate_model(cls, raw, (), report)
@@ -115,6 +115,7 @@ class Names:
         slug = re.sub(r"[^a-z0-9_-]+", "_", str(text or "").lower()).strip("_-")
         slug = slug.lstrip("0123456789_-")
         if len(slug) > _MAX_NAME_LENGTH:
+            # Cut at a word boundary if there is one.
             slug = slug[:_MAX_NAME_LENGTH].rpartition("_")[0] or slug[:_MAX_NAME_LENGTH]
         base = name = slug or otherwise
         number = 2

@@ -32,6 +32,8 @@ def format_scalar(value: Any) -> str:
         return value
     if '"' in value and "'" not in value and value.isprintable():
         return f"'{value}'"
+    # A JSON string is a valid double-quoted scalar, once the characters that YAML treats specially are
+    # escaped.
     return _NEEDS_ESCAPE.sub(lambda m: f"\\u{ord(m[0]):04x}", json.dumps(value, ensure_ascii=False))
 
 
@@ -52,6 +54,7 @@ def lines(key: str, value: Any, indent: int = 0) -> list[str]:
     one_line = f"{prefix} {flow(value)}"
     if not value or not isinstance(value, Mapping | list | tuple):
         return [one_line]
+    # A list that contains a mapping with several keys is easier to read in block style.
     if len(one_line) <= WIDTH and not any(isinstance(v, Mapping) and len(v) > 1 for v in value):
         return [one_line]
     return [prefix, *_block_lines(value, indent + 2)]
@@ -59,8 +62,10 @@ def lines(key: str, value: Any, indent: int = 0) -> list[str]:
 
 def _string_lines(prefix: str, value: str, indent: int) -> list[str]:
     """Format a string in block context, where commas and brackets are safe; fold long text."""
+    # These characters need no quotes after the first position, so hide them from the test for quoting.
     masked = re.sub(r"(?<=.)[,\[\]{}\"]", "_", value)
     one_line = f"{prefix} {value if format_scalar(masked) == masked else format_scalar(value)}"
+    # Folding would alter text that has irregular white space or unprintable characters.
     if len(one_line) <= WIDTH or value != " ".join(value.split()) or not value.isprintable():
         return [one_line]
     folded = textwrap.wrap(value, WIDTH - indent - 2, break_long_words=False, break_on_hyphens=False)

@@ -55,6 +55,7 @@ def bug(*, name: str, about: str, caught_by: str, expectation: str, reason_has: 
 
 
 def _load_shipped() -> None:
+    """Import the built-in bug modules, each of which registers its bug."""
     for module in pkgutil.iter_modules(__path__):
         importlib.import_module(f"{__name__}.{module.name}")
 
@@ -111,5 +112,6 @@ def build(config: Config) -> type[Core]:
     for name in config.bugs:
         if name not in available:
             raise BadConfig(f"unknown bug {name!r}; expected one of {', '.join(available)}")
+    # Each bug is a subclass of ``Core``; several are combined by multiple inheritance.
     bases = tuple(dict.fromkeys(available[name].core for name in config.bugs))
     return bases[0] if len(bases) == 1 else type("BuggyCore", bases, {})

@@ -29,12 +29,13 @@ class AcceptsBeforeStoring(Core):
         super().__init__(config, records)
 
     def on_submitted(self, key: str) -> None:
-        """Buffer the transaction in memory."""
+        """Queue the transaction in memory, with the time at which it is due to be persisted."""
         self._unwritten.append((self._last_tick + DELAY_S, key))
 
     def tend(self, now: Now) -> None:
         """Do the periodic peer maintenance, and persist the transactions that have waited ``DELAY_S``."""
         super().tend(now)
         self._last_tick = now.mono
+        # The queue holds (due time, transaction), oldest first.
         while self._unwritten and self._unwritten[0][0] <= now.mono:
             super().on_submitted(self._unwritten.popleft()[1])

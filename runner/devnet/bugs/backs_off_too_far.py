@@ -18,4 +18,5 @@ class BacksOffTooFar(Core):
         """Return the next redial delay: 0.5 s, 30 s, 2 min, 8 min and so on."""
         failures = self.failures.get(name, 0)
         self.failures[name] = failures + 1
+        # The delay quadruples with each failure, up to the sixth.
         return 0.5 if failures == 0 else 7.5 * float(4 ** min(failures, 6))

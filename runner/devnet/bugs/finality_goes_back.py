@@ -34,6 +34,7 @@ class FinalityGoesBack(Core):
         facts = super().facts(now)
         restored = self._restored_height if self._started_at is not None else self.ledger.finalized.height
         if restored > LAG and (self._started_at is None or now.mono - self._started_at < WHILE_S):
+            # Report the 16 finalized blocks that end ``LAG`` blocks below the restored height.
             stale = self.ledger.final[max(0, restored - LAG - 15) : restored - LAG + 1]
             facts["recent"] = [[block.height, block.hash] for block in stale]
             facts["finalized"] = facts["recent"][-1]

@@ -15,7 +15,10 @@ class FinalizesWithoutQuorum(Core):
     """Confuses the fault tolerance (1/3) with the quorum (2/3)."""
 
     def has_quorum(self, bits: int) -> bool:
-        """Require only over one third of the stake after the first finalized block."""
+        """Return whether the nodes in the bitmap ``bits`` hold over one third of the stake, not two thirds.
+
+        Until the first block is finalized, the correct rule applies.
+        """
         if not self.ledger.finalized.height:
             return super().has_quorum(bits)
         return 3 * self.config.weight(bits) > self.config.total

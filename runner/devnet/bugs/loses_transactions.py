@@ -24,4 +24,5 @@ class LosesTransactions(Core):
             super().on_dropped(blocks)
             return
         keys = [key for block in blocks for key in block.transactions if self.is_new(key)]
+        # ``hold`` adds to the mempool. Positions 0, ``BATCH``, 2 * ``BATCH`` and so on are lost.
         self.hold(key for position, key in enumerate(keys) if position % BATCH)

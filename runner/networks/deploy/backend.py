@@ -208,9 +208,12 @@ def backend_of(network: Network, *, name: str, folder: str) -> Backend:
 
 
 def predict_nodes(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
-    """Return the nodes that a deployment will have. Raises NetworkError, Missing."""
+    """Return each group's nodes, without deploying anything. Raises NetworkError, Missing.
+
+    A group that lists its nodes by name gets those; the back end predicts the nodes of the other groups.
+    """
     listed_nodes = {
-        group.name: tuple(NodeInfo(name, group.name, 0) for name in group.members)
+        group.name: tuple(NodeInfo(name, group.name, index=0) for name in group.members)
         for group in network.groups
         if group.members
     }

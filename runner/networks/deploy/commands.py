@@ -30,7 +30,10 @@ class CommandBackend(Backend):
         return {}
 
     def undo_record(self) -> Mapping[str, Any]:
-        """Return the ``down`` command. Raise Missing if it or ``up`` cannot be run."""
+        """Return the ``down`` command, with the environment, folder and timeout that it needs later.
+
+        Raise Missing if the program of ``up`` or ``down`` cannot be run.
+        """
         env = {
             **{variable: os.environ[variable] for variable in _TARGET_VARIABLES if variable in os.environ},
             **self.env,
@@ -62,4 +65,5 @@ class CommandBackend(Backend):
         )
 
     def _argv(self, command: Sequence[str] | None) -> list[str]:
+        """Return a command's arguments with ``$deployment`` expanded."""
         return [self.expand(argument) for argument in command or ()]

@@ -48,7 +48,7 @@ class ComposeBackend(Backend):
 
     @property
     def env(self) -> dict[str, str]:
-        """The deployment's variables, and the network's ``engine``."""
+        """The environment for Compose: the deployment's variables, and the Docker host if one is set."""
         host = self._engine.host
         # ``sudo`` removes PWD, which would turn a mount of ${PWD}/build into one of /build.
         shell = {"PWD": os.environ.get("PWD") or os.getcwd()}
@@ -93,7 +93,11 @@ class ComposeBackend(Backend):
         return self._driver
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
-        """Create all containers, and start those that do not wait for a ``start`` step."""
+        """Create all containers, and start those that do not wait for a ``start`` step.
+
+        Writable bind mounts are first replaced by copies, and missing images are pulled. Raises NetworkError
+        if a node has already crashed.
+        """
         self._model = model = self._render()
         groups = self._groups(model)
         self._nodes = {node: container for nodes in groups.values() for node, container in nodes.items()}
@@ -117,6 +121,7 @@ class ComposeBackend(Backend):
         self._start_all_but(late_services | compose_model.sidecars(model, late_services), meanwhile)
         if crash := self.crash():
             raise crash
+        # Tasks are recognised in the model as it was before isolation, which removes published ports.
         self._tasks, self._is_deployed = compose_model.tasks(self._merged), True
 
     def _start_all_but(self, late_services: set[str], meanwhile: Meanwhile) -> None:
@@ -152,10 +157,14 @@ class ComposeBackend(Backend):
         """
         for container in sorted(self._project.containers(), key=lambda container: container.name):
             name = discovery.node_name(container.name, self.name)
-            cause = {
-                "exited": f"exit code {container.code}",
-                "restarting": f"exit code {container.code}, crash loop",
-            }.get(container.state, "restarted by its policy" if also_restarted and container.restarts else "")
+            if container.state == "exited":
+                cause = f"exit code {container.code}"
+            elif container.state == "restarting":
+                cause = f"exit code {container.code}, crash loop"
+            elif also_restarted and container.restarts:
+                cause = "restarted by its policy"
+            else:
+                cause = ""
             if cause and name in self._nodes:
                 output = self._project.last_output(container.id) or "no output"
                 return f"{name} ended before it was ready ({cause}): {output}"
@@ -245,29 +254,38 @@ class ComposeBackend(Backend):
     def collect_logs(self, logs: Path) -> None:
         """Store the output of every container, after that of the containers that it replaced."""
         # If the deployment failed before its project was created, there are no containers.
-        for container in self._project.containers() if self._is_created else ():
-            self._project.append_log(container)
+        if self._is_created:
+            for container in self._project.containers():
+                self._project.append_log(container)
+        # NAME.collected replaces NAME.log, which until now was a symlink to the engine's file.
         for log in logs.glob("*.collected"):
-            log.replace(log.with_suffix(".log"))  # until now, a symlink to the engine's file
+            log.replace(log.with_suffix(".log"))
 
     @staticmethod
     def remove(name: str, record: Mapping[str, Any]) -> None:
         """Remove the labelled containers, networks and volumes, and the copies of bind mounts."""
         engine = DockerEngine(record["engine"])
+        # If the default Docker context points to the same engine, use it: it may hold TLS credentials.
         if engine.host.startswith("tcp:") and DockerEngine().endpoint() == engine.host:
-            engine = DockerEngine()  # its context may hold TLS credentials
+            engine = DockerEngine()
         try:
             _remove_resources(engine, name, max(record["within_s"], COMMAND_TIMEOUT_S))
-        finally:  # keys must not stay because the engine is gone
+        finally:  # the copies may hold private keys, so delete them even if the engine is unreachable
             if "copies" in record:  # not in the records of earlier versions
                 MountCopies(engine, Path(record["copies"], name + SUFFIX), record["image"]).remove()
 
     def _file_image(self) -> str:
-        """Return the image that handles the copies of bind mounts, or "" if the runner can do that."""
+        """Return the image of the container that copies and deletes bind mounts: the agent's, if it is set.
+
+        A runner that is root handles those files itself, and gets "". ``place`` holds the driver settings.
+        """
         return "" if os.geteuid() == 0 else str(self.network.place.get("agent", {}).get("image") or "")
 
     def _project_directory(self) -> Path:
-        """Return the folder of ``.env``, from which Compose takes secrets when it starts a container."""
+        """Return the folder of the first Compose file.
+
+        It holds ``.env``, from which Compose takes secrets when it starts a container.
+        """
         return (self.folder / self.expand((self.deploy.compose or ["."])[0])).parent
 
     def _config(self, *options: str) -> Model:
@@ -286,10 +304,12 @@ class ComposeBackend(Backend):
 
     @cached_property
     def _merged(self) -> Model:
+        """The user's Compose files as one model, before isolation."""
         return self._config()
 
     @property
     def _is_created(self) -> bool:
+        """Whether ``create`` got far enough to construct the project."""
         return hasattr(self, "_project")
 
     def _render(self) -> Model:
@@ -314,7 +334,8 @@ class ComposeBackend(Backend):
         ]
         for image in dict.fromkeys([*platforms, *upgrade_images]):
             inspect_command = self._engine.command("image", "inspect", "--format", "{{.Id}}", "--", image)
-            if (result := self.tool(inspect_command)).code:
+            result = self.tool(inspect_command)
+            if result.code:  # the engine does not have the image
                 if image in local_images:
                     raise NetworkError(
                         f"the image {image} is missing: load it, or run 'docker compose build'"

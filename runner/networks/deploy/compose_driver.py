@@ -106,7 +106,8 @@ class ComposeDriver(DockerDriver):
 
     def _start(self, node: str) -> None:
         """Start a node, and record a failure of Compose unless a fault stopped the node in the meantime."""
-        container, failure = self._await_tracking(node), ""
+        container = self._await_tracking(node)
+        failure = ""
         try:
             self._starter.start(node, self._raise_if_closing)
         except NetworkError as error:

@@ -40,12 +40,12 @@ class _Exit(NamedTuple):
 
 def start_of(container: Container) -> ledger.Container:
     """Return the ledger's entry for Compose's start of a container, which includes its hooks."""
-    return ledger.Container(service_of(container.labels), "init", f"{container.name} start")
+    return ledger.Container(service_of(container.labels), kind="init", instance=f"{container.name} start")
 
 
 def stop_of(container: Container) -> ledger.Container:
     """Return the ledger's entry for the ``pre_stop`` hooks of a container."""
-    return ledger.Container(service_of(container.labels), "init", f"{container.name} stop")
+    return ledger.Container(service_of(container.labels), kind="init", instance=f"{container.name} stop")
 
 
 class ExitRecorder:
@@ -116,17 +116,20 @@ class ExitRecorder:
             ]
             self._changed.wait_for(lambda: not any(map(self._has_unrecorded_exit, non_nodes)), within_s)
             for container in non_nodes:
+                # A container that never ran but has an exit code could not be started by the engine.
                 if container.state == "created" and container.code:
                     self._ledger.failed(
                         self._ledger_entry(container.labels, container.id), code=None, text="it cannot start"
                     )
                 elif self._has_unrecorded_exit(container) and container.state != "running":
-                    self._record(_Exit(container.id, container.labels, container.name, container.code, 0))
+                    self._record(
+                        _Exit(container.id, container.labels, container.name, container.code, at_ns=0)
+                    )
                 if self._has_unrecorded_exit(container):
                     self._ledger.gap(f"Docker restarted {container.name}, but did not report why")
 
     def retire(self, containers: Sequence[Container]) -> None:
-        """Account for containers that Seatrial is about to remove, and ignore their later exits."""
+        """Record the exits so far of containers that Seatrial is about to remove, and ignore later ones."""
         self.audit(containers)
         with self._changed:
             self._retired.update(container.id for container in containers)
@@ -152,6 +155,7 @@ class ExitRecorder:
         for container in containers:
             if (container.is_unhealthy or container.is_health_pending) and container.name not in self._nodes:
                 entry = self._ledger_entry(container.labels, container.id)
+                # A container with a health check is a service, even without a restart policy.
                 entry = replace(entry, kind="service") if entry.kind == "one_shot" else entry
                 text = "it is unhealthy" if container.is_unhealthy else "its health check has not passed"
                 may_retry = is_cut_short and container.is_health_pending
@@ -176,7 +180,10 @@ class ExitRecorder:
             self._ledger.unfinished(replace(entry, kind="service"), _AMBIGUOUS)
 
     def _has_unrecorded_exit(self, container: Container) -> bool:
-        """Return whether a container's inspected state implies an exit that has not been recorded."""
+        """Return whether a container's inspected state implies an exit that has not been recorded.
+
+        Either it has exited without an event, or Docker counts more restarts than there are recorded exits.
+        """
         has_exited = container.state in ("exited", "dead") and container.id not in self._stopped
         return has_exited or self._exit_counts[container.id] < container.restarts
 
@@ -193,9 +200,9 @@ class ExitRecorder:
 
     def _pid_owner(self, container_exit: _Exit) -> str:
         """Return the service whose PID namespace the exited container shared, or an empty string."""
-        return str(
-            self._services.get(service_of(container_exit.labels), {}).get("pid", "").partition("service:")[2]
-        )
+        service = self._services.get(service_of(container_exit.labels), {})
+        _, _, owner = service.get("pid", "").partition("service:")  # the setting is ``pid: service:NAME``
+        return str(owner)
 
     def _died_with_node(self, container_exit: _Exit) -> bool:
         """Return whether the node that owns the container's PID namespace exited at about the same time."""
@@ -218,6 +225,7 @@ class ExitRecorder:
             self._causes[container_exit.container] = self._output(
                 container_exit.container, container_exit.at_ns
             )
+        # Docker runs a failed task again if it has a restart policy.
         may_retry = entry.kind == "one_shot" and policy != "no"
         self._ledger.failed(
             entry, code=container_exit.code, text=self._causes[container_exit.container], may_retry=may_retry
@@ -236,8 +244,12 @@ class ExitRecorder:
         elif restart_policy(service) in _ALWAYS:
             kind = "service"
         # A container in another service's network namespace is a sidecar, unless it is a retried task.
-        if kind != "init" and service.get("network_mode", "").startswith("service:"):
-            kind = kind if restart_policy(service) == "on-failure" else "sidecar"
+        if (
+            kind != "init"
+            and service.get("network_mode", "").startswith("service:")
+            and restart_policy(service) != "on-failure"
+        ):
+            kind = "sidecar"
         return ledger.Container(service_name, kind, container)
 
 

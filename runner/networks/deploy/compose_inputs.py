@@ -47,11 +47,13 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     pending, visited = [(file, project) for file in files], set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
+        # ``keys`` is the path of mapping keys that leads to the YAML scalar ``node``.
         for keys, node in _scalars(file, _SKIPPED):
             text = node.value
             is_mount = keys[-1] in _MOUNT_KEYS and text.startswith(".")
             if not (is_mount or keys[-1] in _PATH_KEYS) or os.path.isabs(text):
                 continue
+            # A mount may be written as SOURCE:TARGET.
             path = os.path.normpath(os.path.join(base, text.partition(":")[0]))
             if os.path.commonpath([path, project]) == path or not os.path.exists(path):
                 continue
@@ -66,7 +68,7 @@ def inputs_of(files: Sequence[str]) -> list[str]:
 def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
     """Return the mounts, configs and environment files in the output of ``docker compose config``.
 
-    Folders that contain ``project``, top-level folders and the host's state are left out.
+    Missing paths, folders that contain ``project``, top-level folders and the host's state are left out.
     """
     raw_paths = [config.get("file") for config in model.get("configs", {}).values()]
     for service in model["services"].values():
@@ -76,6 +78,7 @@ def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
     return sorted(
         str(path)
         for path in paths
+        # A top-level folder, such as /data, has two parts.
         if os.path.isfile(path) or (os.path.isdir(path) and len(path.parts) > 2)
         if not Path(project).is_relative_to(path)
         if path.is_relative_to(project) or not any(map(path.is_relative_to, _HOST_FOLDERS))
@@ -94,6 +97,7 @@ def variables_of(files: Sequence[str]) -> set[str]:
         file, base = pending.pop()
         env_files.add(os.path.join(base, ".env"))
         for keys, node in _scalars(file):
+            # ``keys`` leads to the YAML scalar ``node``; its first item is an empty string for the root.
             if keys[1:2] == ("secrets",):
                 continue
             names.update(_INTERPOLATION.findall(node.value), _inherited(keys, node))
@@ -107,9 +111,9 @@ def variables_of(files: Sequence[str]) -> set[str]:
     for path in filter(os.path.isfile, env_files):
         with suppress(OSError):
             text = input_files.read_text(Path(path), MAX_INVENTORY_BYTES)
-            text = re.sub(r"(?m)^[ \t]*#.*", "", text)
+            text = re.sub(r"(?m)^[ \t]*#.*", "", text)  # drop comment lines
             names.update(_INTERPOLATION.findall(text), _WITHOUT_VALUE.findall(text))
-    return names - {""}
+    return names - {""}  # an escaped dollar sign ($$) matches with an empty name
 
 
 def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:

@@ -47,18 +47,20 @@ def isolate(model: Model, name: str) -> Model:
         service.pop("profiles", None)  # the model has only the active services
         if service.pop("build", None):  # a build per trial would give each trial another image
             service.update(image=service.get("image") or f"{model['name']}-{key}", pull_policy="never")
+        # Containers get new names, so their original host names become DNS aliases.
         if container_name := service.get("container_name"):
             service["container_name"] = f"{name}-{container_name}"
             _add_aliases(service, [container_name])
         elif replicas(service) == 1:
             _add_aliases(service, [f"{model['name']}-{key}-1"])
-        else:  # all replicas would share an alias
+        else:  # all replicas would share an alias, so rewrite the references to them instead
             _rename_hosts(isolated, f"{model['name']}-{key}-", f"{name}-{key}-")
     return isolated
 
 
 def _rename_hosts(model: Model, old: str, new: str) -> None:
     """Replace the prefix of the replicas' host names wherever a container may read one."""
+    # Match the prefix only at the start of a host name, and before a replica's number or a variable.
     pattern = re.compile(rf"(?<![\w.-]){re.escape(old)}(?=[\d$])")
 
     def renamed(value: Any) -> Any:
@@ -87,6 +89,7 @@ def _shared_resources(model: Model) -> Iterator[str]:
                 yield f"service '{key}' joins the external network '{network}'"
         for mount in writable_mounts(service, "volume"):
             volume = model.get("volumes", {}).get(mount.get("source"), {})
+            # A volume with a ``device`` other than tmpfs stores its data outside the project.
             if volume.get("external") or volume.get("driver_opts", {}).get("device", "tmpfs") != "tmpfs":
                 yield f"service '{key}' can write to the external or host-backed volume '{mount['source']}'"
 
@@ -127,10 +130,11 @@ def replicas(service: Model) -> int:
 
 def restart_policy(service: Model) -> str:
     """Return ``no``, ``on-failure``, ``always`` or ``unless-stopped``."""
+    # ``deploy.restart_policy`` takes precedence over ``restart``, and uses other words.
     if (policy := service.get("deploy", {}).get("restart_policy")) is not None:
         condition = policy.get("condition", "none")
         return str({"none": "no", "any": "always"}.get(condition, condition))
-    return str(service.get("restart") or "no").partition(":")[0]
+    return str(service.get("restart") or "no").partition(":")[0]  # drop the limit in "on-failure:3"
 
 
 def tasks(model: Model) -> dict[str, bool]:
@@ -160,16 +164,19 @@ def tasks(model: Model) -> dict[str, bool]:
 def sidecars(model: Model, keys: Collection[str]) -> set[str]:
     """Return the other services that run in a namespace of these services, directly or indirectly."""
     members = set(keys)
-    while joined := {
-        service_name
-        for service_name, service in model["services"].items()
-        if service_name not in members
-        and any(
-            service.get(namespace_key) == f"service:{member}"
-            for namespace_key in _NAMESPACES
-            for member in members
-        )
-    }:
+    while True:
+        joined = {
+            service_name
+            for service_name, service in model["services"].items()
+            if service_name not in members
+            and any(
+                service.get(namespace_key) == f"service:{member}"
+                for namespace_key in _NAMESPACES
+                for member in members
+            )
+        }
+        if not joined:
+            break
         members |= joined
     return members - set(keys)
 
@@ -180,7 +187,10 @@ def images(service: Model) -> list[str]:
 
 
 def service_of(labels: Mapping[str, str]) -> str:
-    """Return the service of the Compose file that a container belongs to."""
+    """Return the service of the Compose file that the container with these labels belongs to.
+
+    A replica that was recreated as a service of its own has its original service in the label ``ORIGIN``.
+    """
     return labels.get(ORIGIN) or labels.get(SERVICE, "")
 
 
@@ -197,12 +207,16 @@ def writable_mounts(service: Model, kind: str) -> list[Model]:
 
 
 def containers(model: Model) -> Iterator[Container]:
-    """Yield the containers that Compose creates from an isolated model."""
+    """Predict the containers that Compose creates from an isolated model. Names stand in for their IDs."""
     for key, service in model["services"].items():
         for number in range(1, replicas(service) + 1):
             name = service.get("container_name", f"{model['name']}-{key}-{number}")
             yield Container(
-                name, name, {**service["labels"], SERVICE: key}, "running", image=service["image"]
+                id=name,
+                name=name,
+                labels={**service["labels"], SERVICE: key},
+                state="running",
+                image=service["image"],
             )
 
 
@@ -216,7 +230,7 @@ def own_service(model: Model, key: str, container: str) -> str:
 
 
 def is_first_replica(model: Model, key: str, container: str) -> bool:
-    """Return whether ``service:KEY`` refers to this container of the service ``key``."""
+    """Return whether this is the first container of the service ``key``, which ``service:KEY`` refers to."""
     return replicas(model["services"][key]) == 1 or container.endswith("-1")
 
 
@@ -257,7 +271,10 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
 
 
 def with_services(model: Model, sources: Mapping[str, Model]) -> Model:
-    """Return a model that also has each named service, and the volumes, of that service's source model."""
+    """Return ``model`` with services from other models added, together with those models' volumes.
+
+    ``sources`` maps each service's name to the model that defines it.
+    """
     services = {service: source["services"][service] for service, source in sources.items()}
     volumes = {
         name: volume

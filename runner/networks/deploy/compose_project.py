@@ -77,7 +77,8 @@ class ComposeProject:
     def settle(self, tasks: Mapping[str, bool]) -> None:
         """Wait for running tasks and unhealthy helpers, then record the state of all containers.
 
-        ``tasks`` is the result of ``compose_model.tasks``.
+        Helpers are containers that are not nodes. ``tasks`` maps the services that may be meant to exit to
+        whether they are declared so. Services that are allowed to fail are not awaited.
         """
         backend, began, reported = self._backend, time.monotonic(), set[str]()
         while True:
@@ -123,7 +124,10 @@ class ComposeProject:
         return LONG_RUNNING_S if is_young else 0.0
 
     def last_output(self, container: str, until_ns: int = 0) -> str:
-        """Return a container's last line of output, or "". ``until_ns`` excludes that of later starts."""
+        """Return a container's last line of output, or "" if there is none or Docker fails.
+
+        With ``until_ns``, a Unix time in nanoseconds, later output is ignored, such as that after a restart.
+        """
         until = f"--until={until_ns // 10**9}.{until_ns % 10**9:09}"
         range_options = ("--tail=200", until) if until_ns else ("--tail=1",)
         with suppress(NetworkError):
@@ -132,7 +136,7 @@ class ComposeProject:
         return ""
 
     def up(self, *arguments: str, model: Model | None = None, meanwhile: Meanwhile = nothing) -> None:
-        """Run ``docker compose up``."""
+        """Run ``docker compose up`` on ``model`` (default: the project's). Raises ComposeFailure."""
         result = self._run(model or self._model, ("up", "--remove-orphans=false", *arguments), meanwhile)
         try:
             result.checked("'docker compose up'")
@@ -210,6 +214,7 @@ class ComposeProject:
             volumes = {container.name: self._remove(container) for container in (*sidecars, old_container)}
             result = self._storage.wipe(old_container, others.values()) if wipe else Replacement()
             wiped = set(volumes[name].values()) if wipe else set()
+            # Give each removed container a service of its own, with its image and its surviving volumes.
             model = self._model
             for member in (name, *self._sidecars(name)):
                 kept_volumes = {
@@ -268,6 +273,7 @@ class ComposeProject:
 
     def _sidecars(self, name: str) -> list[str]:
         """Return the names of the containers, other than nodes, that run in a container's namespaces."""
+        # A sidecar joins only the first replica of a service.
         if not compose_model.is_first_replica(self._model, self._original_service(name), name):
             return []
         sidecar_services = compose_model.sidecars(self._model, {self._original_service(name)})

@@ -40,11 +40,11 @@ class MountCopies:
         """Copy a file or folder without the folders ``skip``. A missing source becomes an empty folder."""
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         mounted = [source] if source.exists() else []
-        self._call("clone", [source, self.of(source)], mounted, skip=list(map(str, skip)))
+        self._call("clone", paths=[source, self.of(source)], sources=mounted, skip=list(map(str, skip)))
 
     def clear(self, copy: Path) -> None:
         """Delete the content of a folder."""
-        self._call("wipe", [copy], [])
+        self._call("wipe", paths=[copy], sources=[])
 
     def remove(self) -> None:
         """Delete all copies. Idempotent."""
@@ -55,7 +55,8 @@ class MountCopies:
     def _call(self, function: str, paths: Sequence[Path], sources: Sequence[Path], **options: Any) -> None:
         """Call a function of the ``data_folder`` module, in a container if ``image`` is set.
 
-        That container mounts ``sources`` read-only.
+        The function receives ``paths`` and ``options``. The container runs the module's source code as root,
+        and mounts ``sources`` read-only.
         """
         if not self._image:
             getattr(data_folder, function)(*map(str, paths), **options)
@@ -86,6 +87,7 @@ class ComposeStorage:
         sources = sorted(
             {host_path(bind).resolve() for bind in writable_binds if holds_data(host_path(bind))}
         )
+        # A source inside another source is covered by that one's copy.
         outermost = [path for path in sources if not any(parent in sources for parent in path.parents)]
         for source in outermost:
             self._copies.copy(source, self._skipped)
@@ -118,10 +120,10 @@ class ComposeStorage:
                 wiped.append(mount.target)
         if shared:
             return Replacement(
-                None,
-                f"{', '.join(shared)} is shared with another container or the host, and was not wiped",
+                wiped=None,  # unknown
+                why=f"{', '.join(shared)} is shared with another container or the host, and was not wiped",
             )
-        return Replacement(True, f"{' and '.join(wiped)} replaced")
+        return Replacement(wiped=True, why=f"{' and '.join(wiped)} replaced")
 
     def _reset(self, mount: Mount) -> None:
         """Wipe a node's mount: delete a volume, or restore a bind mount's copy from its original."""

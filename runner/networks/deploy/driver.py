@@ -47,7 +47,10 @@ class DeployedDriver:
         self._replacements = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="replace")
 
     def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
-        """Write the undo record, then create the network. Raises NetworkError; call ``close`` even then."""
+        """Wait until no other trial uses the exclusive resources, write the undo record, and deploy.
+
+        ``folder`` is the run directory. Raises NetworkError; call ``close`` even then.
+        """
         backend, self._run = self._backend, folder.resolve()
         backend.report = report
         try:
@@ -71,12 +74,17 @@ class DeployedDriver:
             raise _deployment_error(error, backend) from None
         self._took_s = time.monotonic() - began
         # Fingerprint the images that no node runs yet: those of upgrades and of helper containers.
-        self._attached.later_programs = [
+        upgrade_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
             for group in self.network.groups
             for version in group.versions
             if (image := backend.image_of(group, version))
-        ] + [fingerprints.of_image("", *helper) for helper in backend.helper_digests().items()]
+        ]
+        helper_programs = [
+            fingerprints.of_image(group="", name=helper_image, digest=digest)
+            for helper_image, digest in backend.helper_digests().items()
+        ]
+        self._attached.later_programs = upgrade_programs + helper_programs
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Attach to the deployed nodes."""
@@ -118,7 +126,7 @@ class DeployedDriver:
         return self._backend.ledger.drain()
 
     def close(self) -> list[str]:
-        """Heal, collect the logs, and remove the deployment."""
+        """Heal, collect the logs, and remove the deployment unless that is deferred; describe leftovers."""
         self._backend.cancel_replacements()
         self._replacements.shutdown(cancel_futures=True)
         leftovers = self._attached.close()
@@ -132,7 +140,10 @@ class DeployedDriver:
         return leftovers if self.defer_removal else leftovers + self.remove()
 
     def remove(self) -> list[str]:
-        """Remove the deployment, and describe any leftovers."""
+        """Remove the deployment, release its exclusive resources, and describe any leftovers.
+
+        Without an undo record, nothing was deployed, or it has already been removed or kept.
+        """
         record, self._record = self._record, None
         with self._resource_lock:
             if record is None:
@@ -189,7 +200,10 @@ class DeployedDriver:
         self._on_event(event)
 
     def _handle_location(self, event: Mapping[str, Any]) -> None:
-        """Handle a ``place`` event: report a node's first start with its version, or update its address."""
+        """Handle an agent's report of a node's location (a ``place`` event).
+
+        If the node was found for the first time, emit its ``started`` event. Otherwise update its address.
+        """
         node = event["node"]
         if event["why"] == "found":
             version = group_of(self.network, node).version

@@ -41,6 +41,7 @@ class DeploymentRecord:
         holder |= {"folder": str(owner_folder.resolve())} if owner_folder else {}
         self._content = {"kind": kind, "undo": undo, "holder": holder}
         self._path = folder() / f"{name}{SUFFIX}"
+        # Write and lock a draft, then rename it, so that ``heal`` never sees a partial or unlocked record.
         temporary = self._path.with_suffix(".draft")
         try:
             folder().mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -93,7 +94,8 @@ def _belongs_to(path: Path, within: Path) -> bool:
 def _heal(path: Path, file: IO[str]) -> HealResult:
     """Remove a record's deployment, unless its runner is alive and still holds the record's lock."""
     status = os.fstat(file.fileno())
-    if status.st_uid != os.geteuid() or status.st_mode & 0o022:  # a record may hold a command
+    # A record may hold a command, so it must be this user's, and not writable by group or others (0o022).
+    if status.st_uid != os.geteuid() or status.st_mode & 0o022:
         raise ValueError("another user can write to it")
     content = json.load(file)
     try:

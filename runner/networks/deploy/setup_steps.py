@@ -51,7 +51,10 @@ class DeployedSetup(SetupRunner):
     def _attempt(
         self, name: str | None, argv: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
-        """Run a set-up command once: for a node through the back end, or here if ``name`` is None."""
+        """Run a set-up command once for the node ``name``, or on the runner's machine if that is None.
+
+        Its stderr is appended to ``log``, or its stdout if it failed without any stderr.
+        """
         if name is None:
             code, stdout, err = run_tool(
                 argv, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile

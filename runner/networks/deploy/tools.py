@@ -61,6 +61,8 @@ def run_tool(
             stack.enter_context(tempfile.TemporaryFile()) for _ in range(3)
         )
         os.pwrite(stdin_file.fileno(), stdin.encode(), 0)
+        # The program joins the watchdog's process group. The watchdog kills that group if its stdin closes
+        # before it has received a line, as happens when the runner dies.
         watchdog = stack.enter_context(subprocess.Popen(_WATCHDOG, stdin=subprocess.PIPE, process_group=0))
         try:
             process = subprocess.Popen(
@@ -79,14 +81,17 @@ def run_tool(
         if code is None:
             last_output = last_line(errors) or last_line(output) or "no output"
             raise NetworkError(f"'{os.path.basename(argv[0])}' timed out after {within_s:g}s: {last_output}")
-        watchdog.communicate(b"\n")
+        watchdog.communicate(b"\n")  # dismiss the watchdog
     return ToolResult(code, output, errors)
 
 
 def _wait(
     process: subprocess.Popen[bytes], process_group: int, within_s: float, meanwhile: Meanwhile
 ) -> int | None:
-    """Return the exit code, or None after a timeout. The process has ended in any case."""
+    """Wait for a process, calling ``meanwhile`` repeatedly; return its exit code, or None after a timeout.
+
+    After a timeout or an exception, its group gets SIGTERM, and the process SIGKILL after a grace period.
+    """
     deadline = time.monotonic() + within_s
     try:
         while time.monotonic() < deadline:

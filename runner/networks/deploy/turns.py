@@ -24,9 +24,10 @@ def wait_for_turn(resources: Sequence[str], out: Path, report: Report, meanwhile
     The output folder ``out`` is locked too, because the subnets of one gate's scenarios may overlap.
     """
     is_reported = False
+    # A deployment without exclusive resources takes no locks. Sorting prevents deadlocks.
+    lock_names = (str(out), *sorted(set(resources))) if resources else ()
     with ExitStack() as locks:
-        # A deployment without exclusive resources takes no locks. Sorting prevents deadlocks.
-        for name in (str(out), *sorted(set(resources))) if resources else ():
+        for name in lock_names:
             lock = locks.enter_context(socket.socket(socket.AF_UNIX))
             while not _acquire(lock, name):
                 if not is_reported:

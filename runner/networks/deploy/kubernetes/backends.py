@@ -57,9 +57,8 @@ class NamespaceBackend(Backend):
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the nodes from the rendered StatefulSets, Deployments and Pods."""
-        return workloads.predict(
-            self.network.groups, workloads.workloads_of(self._confined(self.render({}, nothing)))
-        )
+        rendered = self.render(resources={}, meanwhile=nothing)
+        return workloads.predict(self.network.groups, workloads.workloads_of(self._confined(rendered)))
 
     def settings(self) -> Mapping[str, Any]:
         """Select the trial's namespace."""
@@ -71,7 +70,10 @@ class NamespaceBackend(Backend):
         return self._driver
 
     def undo_record(self) -> Mapping[str, Any]:
-        """Identify the cluster, after checking that the namespace could be both created and removed."""
+        """Return the data that ``remove`` needs, which identifies the cluster and the agents' namespace.
+
+        Raises NetworkError unless the user has the permissions to both create and remove a deployment.
+        """
         cluster, agents = self._namespace.cluster, agent_namespace(self.network.place)
         rbac.require_for_deployment(cluster, agents)
         return removal.undo_record(cluster, agents, self.deploy.within.seconds())
@@ -81,6 +83,7 @@ class NamespaceBackend(Backend):
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
         checked_objects = self._checked(rendered, resources)
+        # If the manifests define the Namespace, its labels and annotations are kept.
         namespace_metadata = (
             manifest["metadata"] for manifest in self._confined(rendered) if manifest["kind"] == "Namespace"
         )
@@ -107,12 +110,12 @@ class NamespaceBackend(Backend):
             self._watch.settle(self, is_deployed=self._driver.is_attached)
 
     def uninstall(self, logs: Path) -> None:
-        """Mark the start of the teardown, whose exits are no failures."""
+        """Mark the start of the teardown; container exits after that do not count as failures."""
         if self._watch:
             self._watch.begin_teardown()
 
     def close_ledger(self) -> None:
-        """Read the final statuses of the pods."""
+        """Record the last changes of the pods in the container ledger, and stop watching them."""
         if self._watch:
             self._watch.close()
 
@@ -136,7 +139,10 @@ class NamespaceBackend(Backend):
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
     ) -> tuple[int, str, str]:
-        """Run a command with ``kubectl exec``."""
+        """Run a command in a node's container; return its exit code, stdout and stderr.
+
+        The notice of a non-zero exit code, which ``kubectl exec`` appends to stderr, is removed.
+        """
         name = self._driver.pod_names()[node]
         pod = self._namespace.cluster.get(PODS, name, self.name)
         container = workloads.node_container(group_of(self.network, node), pod)["name"]
@@ -149,7 +155,7 @@ class NamespaceBackend(Backend):
         return self._driver.replace(node, image, wipe=wipe)
 
     def cancel_replacements(self) -> None:
-        """Stop waiting for pods."""
+        """Make the node replacements in progress stop waiting for their pods, because the run is ending."""
         self._driver.is_ending = True
 
     def _install(
@@ -173,7 +179,8 @@ class NamespaceBackend(Backend):
             argv = self._kubectl("create", "--filename=-", "--output=name")
             created = self._output(argv, meanwhile, stdin=list_json, log=logs / "deploy.log")
             if is_awaited:
-                rollout.wait_for_completion(kind, created.strip().rpartition("/")[2], since=resource_version)
+                created_name = created.strip().rpartition("/")[2]  # kubectl prints KIND/NAME
+                rollout.wait_for_completion(kind, created_name, since=resource_version)
         return checked_objects
 
     @cached_property
@@ -262,7 +269,9 @@ class NamespaceBackend(Backend):
         Those are the images of late nodes and of upgrades. Return image → digest.
         """
         digests: dict[str, str] = {}
-        for group in (group for group in self.network.groups if group.waits or group.images):
+        for group in self.network.groups:
+            if not (group.waits or group.images):  # it has neither late nodes nor upgrades
+                continue
             for workload in workloads.of_group(group, workloads.workloads_of(checked_objects)):
                 container = workloads.node_container(group, workload.template)
                 for image in (
@@ -301,7 +310,11 @@ class HelmBackend(NamespaceBackend):
     _rendered: Sequence[Json] = ()
 
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
-        """Render the chart for the trial's namespace, before that exists."""
+        """Yield the chart's objects for the trial's namespace, before that exists.
+
+        ``resources`` lists the cluster's resource types, and is empty during planning. If rendering offline
+        fails, try a server-side dry run in the agents' namespace; if that fails too, raise the first error.
+        """
         capabilities = [f"--api-versions={version},{version}/{kind}" for version, kind in resources]
         capabilities += [f"--kube-version={self._namespace.cluster.about()[0]}"] if resources else []
         try:
@@ -329,7 +342,7 @@ class HelmBackend(NamespaceBackend):
         return {**record, "release": self.deploy.release, "workspace": str(helm.workspace_of(self.name))}
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
-        """Download the chart if it is in a repository, and install it."""
+        """Download the chart if it is in a repository, log its digest, and install it."""
         with helm.private_folder(helm.workspace_of(self.name)) as folder:
             self._chart.download(folder, meanwhile)
             for name, digest in self._chart.digests.items():
@@ -343,10 +356,12 @@ class HelmBackend(NamespaceBackend):
         deadline = time.monotonic() + helm.UNINSTALL_WITHIN_S
 
         def give_up() -> None:
+            """Stop Helm if the run was aborted and the delete hooks have used up their time."""
             if time.monotonic() > deadline and self.is_abandoned():
                 raise NetworkError("helm uninstall was stopped, because the run was aborted")
 
-        # A post-delete hook may wait until the pods are gone.
+        # Leaving the pods to the namespace's deletion (``orphan``) is faster, but a post-delete hook may wait
+        # until they are gone.
         orphan = not any("post-delete" in objects.hooks_of(manifest) for manifest in self._rendered)
         release, within_s = self.deploy.release, self.deploy.within.seconds()
         failure = helm.uninstall(
@@ -388,7 +403,10 @@ class HelmBackend(NamespaceBackend):
         return list(filter(objects.is_installed, release))
 
     def _release_objects(self, rendered: Sequence[Json], resources: ApiResources) -> list[Json]:
-        """Return the objects that Helm may create. Test, upgrade and rollback hooks never run."""
+        """Return the checked objects that Helm may create: those of the installation, and delete hooks.
+
+        Test, upgrade and rollback hooks never run. Objects that have only a ``generateName`` get a name.
+        """
         checked_objects = self._checked(rendered, resources)
         try:
             checked_objects += self._checked(rendered, resources, delete_hooks=True)

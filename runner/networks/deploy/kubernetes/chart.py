@@ -37,6 +37,7 @@ class Chart:
         self._values = [backend.folder / expand(file) for file in deploy.values or ()]
         self._set = {key: expand(value) for key, value in deploy.set.items()}
         self._helm = Helm(self._within_s, {"context": str(backend.network.place.get("context", ""))}, errors)
+        # Chart values may be secrets, so mask all of them in Helm's error messages.
         self._helm.errors.hide(self._set)
         for file in self._values:
             with suppress(OSError, yaml.YAMLError, RecursionError):  # Helm reports an invalid file
@@ -63,6 +64,7 @@ class Chart:
     def dry_run(self, namespace: str, meanwhile: Meanwhile) -> list[Json]:
         """Render the chart with read access to the cluster. Return no objects if that fails."""
         rendered: list[Json] = []
+        # The objects are captured by a post-renderer, which would not see hooks before Helm 4.
         if self._helm.major_version() < POST_RENDERS_HOOKS:
             return rendered
 

@@ -75,6 +75,7 @@ class ContainerWatch:
         if not is_deployed:
             return
         unstarted, running = self._await_containers(backend, settle_start)
+        # After a long wait, the watches may again have changes pending.
         if time.monotonic() - settle_start > _QUIET_S:
             self._catch_up()
         for container, cause in unstarted:
@@ -94,7 +95,7 @@ class ContainerWatch:
             self._teardown.begin()
 
     def failed_hook(self) -> tuple[Container, int | None]:
-        """Return the delete hook's container that failed, and its exit code."""
+        """Return the container of the Helm delete hook that failed, and its exit code if that is known."""
         self._catch_up()
         with self._lock:
             return self._hooks.culprit()
@@ -114,7 +115,8 @@ class ContainerWatch:
         Return the containers that have not started, each with the cause, and the tasks that still run.
         """
         deploy, is_reported = backend.deploy, False
-        with self._lock:  # a CronJob may always have some Job running
+        # Wait only for the tasks that exist now, because a CronJob may always have some Job running.
+        with self._lock:
             instances = {task.instance for task in self.failures.unfinished()}
         while True:
             events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]

@@ -28,23 +28,24 @@ class DeleteHooks:
     def culprit(self) -> tuple[Container, int | None]:
         """Return the container of the hook that did not succeed, and its exit code if there is one.
 
-        Helm runs one hook at a time, and stops at the first failure.
+        Helm runs one hook at a time, and stops at the first failure. If no hook explains the failure, the
+        placeholder ``UNINSTALL`` is returned.
         """
         for uid, hook in reversed(self._objects.items()):
             if _is_delete_hook(hook) and not _has_succeeded(hook):
-                spec, owner = hook["spec"].get("template", hook)["spec"], hook["metadata"]["name"]
-                name, code = self._failed_container(uid) or (spec["containers"][0]["name"], None)
-                return Container(name, "job", uid, owner), code
+                # A Job has a pod template; a Pod has its spec directly.
+                pod_spec, owner = hook["spec"].get("template", hook)["spec"], hook["metadata"]["name"]
+                name, code = self._failed_container(uid) or (pod_spec["containers"][0]["name"], None)
+                return Container(name, kind="job", instance=uid, owner=owner), code
         return UNINSTALL, None
 
     def _failed_container(self, hook_uid: str) -> tuple[str, int] | None:
         """Return the name and exit code of a failed container of the hook with this UID, or of its pods."""
         for uid, item in self._objects.items():
             owners = {owner["uid"] for owner in item["metadata"].get("ownerReferences", ())}
-            statuses = (
-                item.get("status", {}).get("containerStatuses", ()) if hook_uid in {uid, *owners} else ()
-            )
-            for status in statuses:
+            if hook_uid not in {uid, *owners}:
+                continue
+            for status in item.get("status", {}).get("containerStatuses", ()):
                 for key in ("state", "lastState"):
                     code = status.get(key, {}).get("terminated", {}).get("exitCode")
                     if code:
@@ -57,5 +58,6 @@ def _is_delete_hook(item: Json) -> bool:
 
 
 def _has_succeeded(hook: Json) -> bool:
+    """Return whether a hook has succeeded: a Pod by its phase, a Job by having a completion time."""
     status = hook.get("status", {})
     return bool(status.get("phase") == "Succeeded" or status.get("completionTime"))

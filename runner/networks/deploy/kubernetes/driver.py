@@ -69,6 +69,7 @@ class DeployedPods(KubernetesDriver):
         """Wait for the events that the agents have yet to send."""
         if self.is_attached:
             with suppress(LinkError):
+                # The reply is not needed: it only arrives after the events that were sent before it.
                 self.link.request("watched", within_s=FLUSH_WITHIN_S)
 
     def pod_names(self) -> dict[str, str]:
@@ -91,7 +92,8 @@ class DeployedPods(KubernetesDriver):
         namespace.save_logs(pod, self.installation.logs / f"{node}.log")
         if wipe:
             result = self._wipe(node, pod)
-        elif not self._has_started_image(node, pod):  # another tag of one image would restart it twice
+        # Compare digests: switching to another tag of the running image would restart the node a second time.
+        elif not self._has_started_image(node, pod):
             self._apply_image(node, pod)
         namespace.wait(lambda: self._pending_start(node), self._raise_if_ending)
         return result
@@ -101,8 +103,13 @@ class DeployedPods(KubernetesDriver):
             raise NetworkError("the run has ended")
 
     def _image_of(self, node: str) -> str:
-        """Return the image that a node must run; empty if its pod is not from the manifests."""
+        """Return the image that a node must run: that of its last upgrade, or else that in the manifests.
+
+        The result is empty if neither exists. The ``HELD`` suffix, which keeps a pod from starting, is
+        removed.
+        """
         group, pod = group_of(self.network, node), self._pod_of(node)
+        # ``workload`` is the owner's (kind, name), and is empty for a pod without one.
         owner = "/".join(pod.workload) if pod.workload[0] else f"Pod/{pod.name}"
         all_workloads = workloads.workloads_of(
             [manifest for manifest in self.installation.objects if title(manifest) == owner]
@@ -136,6 +143,7 @@ class DeployedPods(KubernetesDriver):
         container = workloads.node_container(group_of(self.network, node), pod)
         _, digest = pods.read(pod).images.get(container["name"], ("", ""))
         expected = self.installation.digests.get(self._image_of(node), digest)
+        # Compare only the hashes, which follow the last colon.
         return bool(digest) and digest.rpartition(":")[2] == expected.rpartition(":")[2]
 
     def _wipe(self, node: str, pod: Json) -> Replacement:
@@ -147,6 +155,7 @@ class DeployedPods(KubernetesDriver):
         namespace, name = self.installation.namespace, pod["metadata"]["name"]
         manifests = {title(manifest): manifest for manifest in self.installation.objects}
         owner_spec = manifests.get("/".join(pods.read(pod).workload), {}).get("spec", {})
+        # A StatefulSet recreates the claims TEMPLATE-POD, and this method those in the manifests.
         recreatable_claims = [
             f"{template['metadata']['name']}-{name}"
             for template in owner_spec.get("volumeClaimTemplates", ())
@@ -158,7 +167,7 @@ class DeployedPods(KubernetesDriver):
         old_claims = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
         for claim in claims:
             self._cluster.delete(CLAIMS, claim, self._namespace)  # first, so that no new pod can mount it
-        self._cluster.renew(name, self._namespace)
+        self._cluster.renew(name, self._namespace)  # deletes the pod
         for kind, deleted in (*old_claims, (PODS, pod)):
             self._wait_until_gone(kind, deleted)
             if title(deleted) in manifests:
@@ -178,7 +187,7 @@ class DeployedPods(KubernetesDriver):
     # -- KubernetesDriver hooks
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
-        """Yield the images of the nodes, of their pods' other containers, and of late nodes."""
+        """Yield the image fingerprints of the nodes, of their pods' other containers, and of late nodes."""
         programs = list(super()._programs(reply))
         yield from programs
         pod_images = {
@@ -186,7 +195,10 @@ class DeployedPods(KubernetesDriver):
             for pod in self._pods.values()
             for image_and_digest in (*pod.init_images, *pod.images.values())
         }
-        helpers = (fingerprints.of_image("", *image_and_digest) for image_and_digest in sorted(pod_images))
+        helpers = (
+            fingerprints.of_image(group="", name=pod_image, digest=digest)
+            for pod_image, digest in sorted(pod_images)
+        )
         digests = {program.sha256 for program in programs}
         yield from (helper for helper in helpers if helper.sha256 not in digests)
         for node in sorted(self._not_started):
@@ -221,6 +233,7 @@ class DeployedPods(KubernetesDriver):
                 self._replacing.add(node)
         elif event["event"] == "wiped" and node in self._replacing:
             self._replacing.discard(node)
+            # Handle a move to another host, which was put off during the wipe.
             threading.Thread(target=self._changed, args=(node, self._pod_of(node)), daemon=True).start()
         super()._heard(event)
         if event["event"] == "moved" and event["pids"]:  # neither host's agent saw the process start

@@ -57,7 +57,10 @@ class Helm:
         waits: int = 1,
         plugins: Path | None = None,
     ) -> str:
-        """Run a command within ``waits`` times the timeout, and return its output.
+        """Run a Helm command, and return its stdout.
+
+        ``waits`` multiplies the timeout, for a command that waits for several hooks in turn. ``plugins`` is
+        the folder of the post-renderer plug-in, if one is used.
 
         Only errors and warnings go to ``log``, because a chart's notes often include passwords.
         """
@@ -103,7 +106,11 @@ class Helm:
         log: Path | None = None,
         waits: int = 1,
     ) -> None:
-        """Run a command of Helm 4, with ``edit`` as its post-renderer. ``folder`` must be private."""
+        """Run a command of Helm 4, which passes its rendered YAML through ``edit`` before using it.
+
+        The plug-in that calls ``edit`` is written to ``folder``, which must be private. ``waits`` multiplies
+        the timeout. ``meanwhile`` is called repeatedly while Helm runs.
+        """
         with post_renderer.serving(folder / "plugins", edit) as respond:
 
             def tick() -> None:
@@ -141,6 +148,7 @@ def uninstall(
     try:
         if not namespace.is_active():
             return ""
+        # Helm stores each revision of a release as a Secret.
         records, _ = namespace.cluster.list(SECRETS, namespace.name, f"owner=helm,name={release}")
         if not records:
             return ""

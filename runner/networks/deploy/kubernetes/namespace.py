@@ -41,7 +41,11 @@ class Namespace:
         self._saved_container_ids: set[str] = set()
 
     def create(self, metadata: Json, meanwhile: Meanwhile, *, agents: str = NAMESPACE) -> None:
-        """Create the namespace with this additional metadata, and gain access. Fail if it exists already."""
+        """Create the namespace with this additional metadata, and wait until it is usable.
+
+        That needs the RBAC permissions in it, and its default service account. ``agents`` is the agents'
+        namespace. Raises NetworkError if the namespace exists already.
+        """
         job_label = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
         own_metadata = {
             "name": self.name,
@@ -62,7 +66,10 @@ class Namespace:
         self.cluster.create(SECRETS, {**copy, "data": secret.get("data", {})}, self.name)
 
     def wait(self, pending: Callable[[], str], meanwhile: Meanwhile = nothing) -> None:
-        """Poll until ``pending`` returns no text. After a timeout, its last text is the cause."""
+        """Poll until ``pending`` returns an empty string instead of a reason to keep waiting.
+
+        ``meanwhile`` is called between polls. After a timeout, raise NetworkError with the last reason.
+        """
         deadline = time.monotonic() + self._within_s
         while cause := pending():
             if time.monotonic() > deadline:
@@ -81,10 +88,13 @@ class Namespace:
         return ""
 
     def changed_since(self, kind: Kind, version: str) -> list[Json]:
-        """Return the last state of each object that has changed, also if it was deleted. Takes a second."""
+        """Return the last state of each object that has changed since a resource version, even if deleted.
+
+        This watches for one second, during which the API server replays the changes.
+        """
         states: dict[str, Json] = {}
         with suppress(ApiError):  # the history has expired, which callers treat as an unknown state
-            for change in self.cluster.watch(kind, self.name, "", version, 1):
+            for change in self.cluster.watch(kind, self.name, labels="", version=version, within_s=1):
                 if change["type"] != "BOOKMARK":
                     states[change["object"]["metadata"]["uid"]] = change["object"]
         return list(states.values())

@@ -114,7 +114,7 @@ def title(one: Json) -> str:
 
 
 def group_and_kind(api_version: str, kind: str) -> tuple[str, str]:
-    """Identify a resource type independently of its version."""
+    """Return (API group, kind), which identifies a resource type in any version: ``apps/v1`` → ``apps``."""
     return api_version.rpartition("/")[0], kind
 
 
@@ -144,8 +144,9 @@ def free_node_ports(one: Json) -> None:
     """Remove fixed node ports if the object ``one`` is a Service, because trials would collide on them."""
     match one:
         case {"kind": "Service", "spec": {"ports": list(ports)}}:
-            for port in (port for port in ports if isinstance(port, dict)):
-                port.pop("nodePort", None)
+            for port in ports:
+                if isinstance(port, dict):
+                    port.pop("nodePort", None)
 
 
 def require_confined(objects: Sequence[Json], namespace: str) -> None:
@@ -222,5 +223,6 @@ def stages(objects: Sequence[Json]) -> list[list[Json]]:
 
 def _hook_order(hook: Json) -> tuple[int, bool, str]:
     """Return the sort key of a hook: by weight, then objects that run pods last, then by kind and name."""
-    weight = str(hook["metadata"]["annotations"].get(HOOK_WEIGHT, ""))
-    return int(weight) if re.fullmatch(r"[+-]?\d{1,9}", weight) else 0, hook["kind"] in _RUN_PODS, title(hook)
+    weight_text = str(hook["metadata"]["annotations"].get(HOOK_WEIGHT, ""))
+    weight = int(weight_text) if re.fullmatch(r"[+-]?\d{1,9}", weight_text) else 0
+    return weight, hook["kind"] in _RUN_PODS, title(hook)

@@ -19,12 +19,17 @@ def undo_record(cluster: Cluster, agents: str, within_s: float, *, is_job: bool 
 
 
 def remove(name: str, record: Mapping[str, Any]) -> None:
-    """Remove the namespace or the Job ``name``. Raises NetworkError."""
+    """Remove the trial namespace, or the in-cluster Job, called ``name``, as its undo ``record`` describes.
+
+    A Helm release is uninstalled first. Raises NetworkError, also if the recorded context now selects another
+    cluster.
+    """
     if "workspace" in record:
         shutil.rmtree(record["workspace"], ignore_errors=True)
     with kubeconfig.preferring(record["kubeconfig"]):
         cluster = Cluster(record["context"])
-    if cluster.server != record["server"]:  # finding nothing there would prove nothing
+    # In another cluster the namespace would be absent, and the removal would seem to succeed.
+    if cluster.server != record["server"]:
         raise NetworkError(
             f"context '{cluster.context}' now points to {cluster.server}, not to {record['server']}"
         )

@@ -65,6 +65,7 @@ class Rollout:
             try:
                 yield tick
             except Missing as error:
+                # Helm failed. Add the state of the last blocked pod, or else the last warning event.
                 self._pods = namespace.changed_since(PODS, since)
                 blocked = [pod for pod in self._pods if _phase(pod) != "Succeeded" and obstacle(pod)]
                 causes = [
@@ -96,12 +97,13 @@ class Rollout:
 
         def pending(items: list[Json]) -> str:
             current = namespace.cluster.find(resource, name, namespace.name)
-            # ttlSecondsAfterFinished deletes failed Jobs too.
+            # ttlSecondsAfterFinished deletes failed Jobs too, so look up a missing object's last state.
             changed_objects = namespace.changed_since(resource, since) if since and not current else []
             latest = current or next(
                 (item for item in changed_objects if item["metadata"]["name"] == name), {}
             )
             status = latest.get("status", {})
+            # A Pod reports its result as a phase, and a Job as a condition.
             states = {
                 status.get("phase"),
                 *(
@@ -136,11 +138,14 @@ class Rollout:
 
         def pending() -> str:
             pod.update(cluster.get(PODS, pod["metadata"]["name"], namespace))
-            return "" if pods.read(pod).images else check(self._namespace, pod) or f"{image} was not pulled"
+            if pods.read(pod).images:  # the pod's status has the digest
+                return ""
+            return check(self._namespace, pod) or f"{image} was not pulled"
 
         self._namespace.wait(pending, self._meanwhile)
         cluster.delete(PODS, pod["metadata"]["name"], namespace, gracePeriodSeconds=0)
-        return pods.read(pod).images["pull"][1]
+        _, digest = pods.read(pod).images["pull"]
+        return digest
 
     def _wait(self, pending: Callable[[list[Json]], str]) -> None:
         """Poll the pods until ``pending`` returns an empty string instead of a reason to wait.
@@ -175,19 +180,20 @@ class Rollout:
         try:
             yield
         except NetworkError as error:
-            if any(
-                problem.crashed for problem in filter(None, map(obstacle, filter(self._is_node, self._pods)))
-            ):
+            node_obstacles = (obstacle(pod) for pod in self._pods if self._is_node(pod))
+            if any(problem and problem.crashed for problem in node_obstacles):
                 error.caused_by("node_exited")
             raise
 
     def _is_node(self, item: Json) -> bool:
+        """Return whether a pod matches a node group's selector (``find``) and does not belong to a Job."""
         pod = pods.read(item)
         return pod.workload[0] != "Job" and any(pods.matching([pod], group.find) for group in self._groups)
 
     def _warnings(self) -> list[str]:
         """Return warning events: only they explain a rejected pod, a missing volume or a failing probe."""
         events = self._namespace.events(warnings_only=True)
+        # Pods that Seatrial holds back have an invalid image name on purpose.
         return [text for text in events if pods.HELD not in text and "InvalidImageName" not in text]
 
     def _release_and_check(self, item: Json) -> str:
@@ -217,6 +223,7 @@ class Rollout:
         if group.waits:
             return bool(pod.addresses)
         statuses = item["status"].get("containerStatuses", ())
+        # Containers that may fail are not required, unless the pod has no others.
         required = [
             status for status in statuses if not self._may_fail(status["name"], pod.workload_name)
         ] or statuses

@@ -27,9 +27,8 @@ def plan_wipe(
     ]
     shared_claims = {_claim(volume) for other in other_pods for volume in other["spec"].get("volumes", ())}
     mounts = [mount for container in pod["spec"]["containers"] for mount in container.get("volumeMounts", ())]
-    read_only = {mount["name"] for mount in mounts} - {
-        mount["name"] for mount in mounts if not mount.get("readOnly")
-    }
+    writable = {mount["name"] for mount in mounts if not mount.get("readOnly")}
+    read_only = {mount["name"] for mount in mounts} - writable
     claims, surviving = [], []
     for volume in pod["spec"].get("volumes", ()):
         if volume["name"] in read_only or volume.keys() & _NOT_PERSISTENT:
@@ -37,12 +36,14 @@ def plan_wipe(
         if (claim := _claim(volume)) in renewable and claim not in shared_claims:
             claims.append(claim)
         else:
+            # Besides ``name``, a volume has one key, which gives its type.
             kind = "shared or external claim" if claim else min(volume.keys() - {"name"})
             surviving.append(f"'{volume['name']}' ({kind})")
     if surviving:
-        return claims, Replacement(None, f"data may remain in the volume {', '.join(surviving)}")
-    return claims, Replacement(True, " and the claim ".join(["deleted the pod", *claims]))
+        return claims, Replacement(wiped=None, why=f"data may remain in the volume {', '.join(surviving)}")
+    return claims, Replacement(wiped=True, why=" and the claim ".join(["deleted the pod", *claims]))
 
 
 def _claim(volume: Json) -> str:
+    """Return the name of a pod volume's PersistentVolumeClaim, or "" for another type of volume."""
     return str(volume.get("persistentVolumeClaim", {}).get("claimName", ""))

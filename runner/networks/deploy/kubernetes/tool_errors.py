@@ -28,7 +28,7 @@ class ToolErrors:
         """The names of objects, and the images. A message is useless without them."""
 
     def hide(self, value: Any) -> None:
-        """Mask the strings in nested mappings and lists, line by line."""
+        """Register the strings in nested mappings and lists for masking: each line that is not too short."""
         lines = (line.strip() for text in _strings(value) for line in text.splitlines())
         self._values.update(line for line in lines if len(line) >= MIN_LENGTH)
 
@@ -47,6 +47,7 @@ class ToolErrors:
         quoted = {value for value in self._values if value in text}
         if not quoted:
             return text
+        # Public names that contain a hidden value match first, because they are longer, and are left intact.
         kept = {name for name in self._public if any(value in name for value in quoted)}
         pattern = "|".join(map(re.escape, sorted(quoted | kept, key=len, reverse=True)))
         return re.sub(pattern, lambda match: match[0] if match[0] in kept else MASK, text)
@@ -68,8 +69,11 @@ def _containers(value: Any) -> Iterator[Json]:
     """Yield the container specs nested anywhere in a value, except inside Secrets."""
     if isinstance(value, dict) and "name" in value and isinstance(value.get("image"), str):
         yield value
-    elif isinstance(value, dict | list) and not (isinstance(value, dict) and value.get("kind") == "Secret"):
-        for inner in value.values() if isinstance(value, dict) else value:
+    elif isinstance(value, dict) and value.get("kind") != "Secret":
+        for inner in value.values():
+            yield from _containers(inner)
+    elif isinstance(value, list):
+        for inner in value:
             yield from _containers(inner)
 
 

@@ -26,7 +26,10 @@ class Workload(NamedTuple):
 
 
 def workloads_of(objects: Sequence[Json]) -> list[Workload]:
-    """Return the objects whose pods are predictable. Raises Missing for a malformed one."""
+    """Return the StatefulSets, Deployments and Pods among these objects, except Helm hooks, with their pods.
+
+    Raises Missing for a malformed one, and for an image that still contains a variable.
+    """
     workloads = []
     for manifest in objects:
         if manifest["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(manifest):
@@ -77,7 +80,7 @@ def _pods(manifest: Json, template: Json) -> Iterator[pods.Pod]:
 
 
 def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[str, tuple[NodeInfo, ...]]:
-    """Return each group's nodes. Raises Missing."""
+    """Return each group's nodes: the predicted pods that match its selector. Raises Missing if none does."""
     all_pods = [pod for workload in workloads for pod in workload.pods]
     predicted = {}
     for group in groups:
@@ -110,10 +113,13 @@ def of_group(group: Group, workloads: Sequence[Workload]) -> list[Workload]:
 def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
     """Add ``pods.HELD`` to the images of workloads with late or upgradable nodes. Raises Missing.
 
+    The suffix makes the image name invalid, so that a pod cannot start until Seatrial sets its image.
     A controller has one template for all its pods, so a replacement pod would otherwise start the initial
     image, on data that a later version wrote.
     """
-    for group in (group for group in groups if group.waits or group.images):
+    for group in groups:
+        if not (group.waits or group.images):  # it has neither late nodes nor upgrades
+            continue
         group_workloads = of_group(group, workloads)
         if not group_workloads:
             text = "'waits' and 'versions' need a StatefulSet, Deployment or Pod in the manifests"
@@ -122,15 +128,20 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
             spec for workload in group_workloads for spec in pods.containers_of(workload.template)
         ):
             image = container["image"].removesuffix(pods.HELD)
-            # Kubernetes derives the default from the tag, which the suffix hides.
+            # Kubernetes derives the default pull policy from the tag, which the suffix hides.
             is_latest = image.endswith(":latest") or ":" not in image.rpartition("/")[2]
             container.setdefault("imagePullPolicy", "Always" if is_latest else "IfNotPresent")
             container["image"] = image + pods.HELD
 
 
 def node_container(group: Group, pod: Json) -> Json:
-    """Return a node's container: the identified one, or else the first. Raises Missing."""
+    """Return the spec of the container that runs a group's node, in a pod or pod template.
+
+    If no container is identified as the node's, it is the first. Raises Missing if the group names a
+    container that the pod lacks.
+    """
     containers: dict[str, Json] = {container["name"]: container for container in pod["spec"]["containers"]}
+    # A pod template lacks the metadata that ``pods.read`` requires.
     metadata = {"name": "", "uid": "", "creationTimestamp": "", **pod.get("metadata", {})}
     name = identify(group, pods.read({**pod, "metadata": metadata})) or next(iter(containers))
     if name not in containers:
