@@ -65,7 +65,9 @@ def assignments(option: str, given: Assignments) -> list[str]:
 def duration(value: str | float) -> str:
     """Convert seconds to a scenario's duration; leave other values for validation."""
     plain = to_json(value)
-    return f"{plain:f}".rstrip("0").rstrip(".") + "s" if type(plain) in (int, float) else str(plain)
+    if type(plain) in (int, float):
+        return f"{plain:f}".rstrip("0").rstrip(".") + "s"  # no exponent, and no trailing zeros
+    return str(plain)
 
 
 def to_json(value: object) -> Any:

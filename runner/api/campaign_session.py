@@ -100,7 +100,10 @@ class Session:
             yield
 
     def processes(self, parallel: int, remote: scheduler.TrialProcesses | None = None) -> Any:
-        """Return the processes that run trials, here or ``remote``, connected to ``stop``."""
+        """Return the manager of the trial processes: ``remote`` if given, otherwise a new local one.
+
+        The caller's ``stop`` event cancels its trials, and ``finish`` checks whether it got a signal.
+        """
         if remote is None:
             remote = scheduler.TrialProcesses(event_callback(self.exports), side_by_side=parallel > 1)
         remote.cancel = self._stop
@@ -115,7 +118,9 @@ class Session:
 
 
 def parse_budget(budget: int | str | None) -> tuple[int | None, float | None]:
-    """Return a budget as a count or as seconds. Raises InputError."""
+    """Parse a budget into (count, None) or (None, seconds); (None, None) if absent. Raises InputError."""
     if budget is None:
         return None, None
-    return (int(budget), None) if str(budget).isdecimal() else (None, wall_seconds("--budget", str(budget)))
+    if str(budget).isdecimal():
+        return int(budget), None
+    return None, wall_seconds("--budget", str(budget))

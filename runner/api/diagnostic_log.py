@@ -55,6 +55,7 @@ def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[
         if event["event"] == "run":
             handler.path = RunDirectory(out / event["run"]).logs / FILE
         _log_event(event)
+        # Log an expectation's status only when it has changed.
         if snapshot := status.feed(event):
             rows = {(row["name"], row["answer"], row["reason"]) for row in snapshot["expectations"]}
             for row in sorted(rows - logged):

@@ -46,10 +46,11 @@ def open_exports(export: Sequence[str], events: int | None = None) -> Iterator[E
     try:
         yield exports
     finally:
-        lost = exports.finish()
-        # a parent takes the last stderr line as the trial's error
-        for text in lost if events is None else ():
-            warn(text)
+        delivery_failures = exports.finish()
+        # A subprocess prints none of them, because its parent takes the last stderr line as the error.
+        if events is None:
+            for text in delivery_failures:
+                warn(text)
 
 
 def event_callback(exports: Exports | None) -> EventCallback | None:

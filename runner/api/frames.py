@@ -25,12 +25,15 @@ def frame(columns: Sequence[str], rows: Sequence[Sequence[Any]], dtypes: Mapping
 
 
 def fact_frame(table: FactTable) -> pd.DataFrame:
-    """Expand a table of facts."""
-    codes, count = np.asarray(table.codes, dtype=np.intp), len(table.nodes)
+    """Expand a compact table of facts into a frame with one row per sample and node.
+
+    ``table.states`` has the distinct node states, by column. ``table.codes`` has each row's index into them.
+    """
+    codes, node_count = np.asarray(table.codes, dtype=np.intp), len(table.nodes)
     columns: dict[str, Any] = {
-        "time_s": np.repeat(table.times_s, count),
+        "time_s": np.repeat(table.times_s, node_count),
         "node": pd.Categorical.from_codes(
-            np.tile(np.arange(count), len(table.times_s)), pd.Index(table.nodes)
+            np.tile(np.arange(node_count), len(table.times_s)), pd.Index(table.nodes)
         ),
     }
     for name, values in table.states.items():

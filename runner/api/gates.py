@@ -52,6 +52,7 @@ class GateResult(CampaignResult, Gate):
         self.folder, self.data, self.ended_by = folder, data, str(data["ended_by"])
         self.decision, self.reasons = data["answer"], tuple(data["reasons"])
         self.exit_code = CODES[self.decision]
+        # A fault left behind overrides any decision. An incomplete gate is aborted, unless it has failed.
         if any(trial["exit_code"] == exit_codes.NOT_HEALED for trial in data["trials"]):
             self.exit_code = exit_codes.NOT_HEALED
         elif not is_complete and self.exit_code != exit_codes.VIOLATED:
@@ -74,18 +75,18 @@ def gate(
 
     ``run_all`` is the flag ``--all``.
     """
-    session, source, signing_key = (
-        Session(options),
-        arguments.path(file),
-        arguments.path(sign) if sign else None,
-    )
+    session = Session(options)
+    source = arguments.path(file)
+    signing_key = arguments.path(sign) if sign else None
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
     manifest.validate_key(signing_key)
     with loading.campaign_errors():
+        # The folder and the stored state of a resumed gate; both are None for a new gate.
         resumed_gate, stored = load_resumed(source)
         network = resumed_network(stored.gate, session.network) if stored else session.network
-        pins, source = ChartPins(resumed_gate), Path(stored.gate.file) if stored else source
+        pins = ChartPins(resumed_gate)
+        source = Path(stored.gate.file) if stored else source
         loaded_gate = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
         assert loaded_gate.gate is not None
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:

@@ -71,7 +71,8 @@ def heal(
     still_running = [agent for agent in agents if agent.runner is None and not orphans.stop_agent(agent)]
     stopped = [agent for agent in agents if agent.runner is None and agent not in still_running]
     if path is None:
-        groups, file = orphans.remove_leftover_groups(), arguments.path(network) if network else None
+        groups = orphans.remove_leftover_groups()  # cgroups
+        file = arguments.path(network) if network else None
         folders = {str(state): healed for state, healed in state_directories.heal_all()}
         folders |= _heal_remote(arguments.path(out), file, arguments.assignments("params", params))
         folders |= dict(deployments.heal_all())
@@ -84,12 +85,12 @@ def heal(
         if not (path.is_dir() or agents or folders):
             raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
     return HealReport(
-        stopped,
-        still_running,
-        [agent for agent in agents if agent.runner is not None],
-        groups,
-        folders,
-        unfinished,
+        ended=stopped,
+        left=still_running,
+        running=[agent for agent in agents if agent.runner is not None],
+        groups=groups,
+        folders=folders,
+        unfinished=unfinished,
     )
 
 
@@ -110,6 +111,7 @@ def _heal_remote(out_folder: Path, file: Path | None, params: list[str]) -> dict
 def runs_within(folder: Path) -> list[Path]:
     """Return the run directories in a trial's, campaign's or output folder. They may lack a journal."""
     if RunDirectory(folder).plan.exists():
+        # The folder is itself a run. Resolve "." and "..", so that it has a real name and parent.
         return [folder.resolve() if folder.name in ("", "..") else folder]
     patterns = ("*/plan.json", "trials/*/plan.json", "*/trials/*/plan.json")
     return sorted(plan.parent for pattern in patterns for plan in folder.glob(pattern))
@@ -119,7 +121,8 @@ def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
     """Heal what the ``runs`` in an absolute folder left: on this machine, on SSH hosts and in clusters."""
     healed: dict[str, HealResult] = {}
     for location, result in _heal_each(within, [run.resolve() for run in runs]):
-        if location not in healed or result != HealResult():  # several runs may have used one host
+        # Several runs may have used one host. An empty result must not replace an earlier one.
+        if location not in healed or result != HealResult():
             healed[location] = result
     return healed
 
@@ -136,6 +139,7 @@ def _heal_each(folder: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealRe
 
 def _heal_cluster(run: RunDirectory) -> Iterator[tuple[str, HealResult]]:
     """Heal the existing Kubernetes network of a run that did not end cleanly, if it still has the lock."""
+    # A run whose verdict is missing or unreadable did not end cleanly either.
     with suppress(OSError, ValueError, LookupError, TypeError):
         if read_json(run.verdict)["exit_code"] not in (ABORTED, NOT_HEALED):
             return

@@ -39,7 +39,7 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
     there is no steady state.
     """
     __tracebackhide__ = True
-    process = start(source, options, led=True)
+    process = start(source, options, led=True)  # ``led``: control requests drive the run, not a timeline
     try:
         # ``await_steady`` returns an error message, so an empty result means success.
         if not process.await_steady():
@@ -79,7 +79,9 @@ class InjectedFault:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        with suppress(*([RunError] if error else [])):  # an ended run has healed, and 'error' tells more
+        # RunError must not hide the block's own exception. A run that has ended has healed anyway.
+        ignored_errors = [RunError] if error else []
+        with suppress(*ignored_errors):
             self.heal()
 
 
@@ -124,6 +126,7 @@ class Network:
         elif any(key in faults and not (faults[key].momentary or faults[key].stays) for key in step):
             step.setdefault("for", "rest")
         self._await_evidence()  # the new fault could hide the previous one's heal
+        # The reply's "trial" names the fault's occurrence. The part before any dot is the step's name.
         name = self._request("inject", steps=[to_json(step)])["trial"].partition(".")[0]
         try:
             begun = self._request("begun", step=name)
@@ -219,7 +222,9 @@ class Network:
         if error is None:
             self.close()
         elif not self._is_closed:
-            self._finish("" if isinstance(error, NotHeldError) and self._raised else type(error).__name__)
+            # A failed ``expect`` ends the run normally. Any other exception marks it as interrupted.
+            is_failed_expectation = isinstance(error, NotHeldError) and self._raised
+            self._finish("" if is_failed_expectation else type(error).__name__)
             abort(self._process, error)
 
     def _finish(self, stop_reason: str) -> None:
@@ -266,7 +271,10 @@ class Network:
             self._pause(cpu_time_before)
 
     def _pause(self, cpu_time_before: float, min_wait_s: float = 0.0) -> None:
-        """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile."""
+        """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile.
+
+        The pause grows with the CPU time that the last reading took, counted from ``cpu_time_before``.
+        """
         backoff_s = min(POLL_BACKOFF_FACTOR * (time.thread_time() - cpu_time_before), MAX_BACKOFF_S)
         if self._process.wait(max(POLL_INTERVAL_S, backoff_s, min_wait_s)):
             raise self._ended_error()

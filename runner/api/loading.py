@@ -79,7 +79,7 @@ def read(
     from runner.scenario import load
 
     values = parse_pairs("--param", params)
-    parse_pairs("--set", sets)
+    parse_pairs("--set", sets)  # only checks the syntax
     scenarios: dict[Path, Scenario] = {}
     problems: list[Problem] = []
     notes: tuple[str, ...] = ()
@@ -124,14 +124,12 @@ def load_gate(
         problems += [
             problem for scenario in loaded_gate.scenarios.values() for problem in exec_problems(scenario)
         ]
-    refuse(
-        problems
-        + [
-            problem
-            for scenario in loaded_gate.scenarios.values()
-            for problem in plan_problems(Path(scenario.file), scenario)[0]
-        ]
-    )
+    planning_errors = [
+        problem
+        for scenario in loaded_gate.scenarios.values()
+        for problem in plan_problems(Path(scenario.file), scenario)[0]
+    ]
+    refuse(problems + planning_errors)
     print_notes(f"{file}: warning: {warning}" for warning in loaded_gate.warnings)
     return loaded_gate
 
@@ -236,7 +234,7 @@ def plan_problems(
         return [], all_warnings(make(scenario, nodes_of(scenario.network), effective_seed))
     except PlanError as error:
         return [
-            Problem(str(file), problem.line, 1 if problem.line else 0, str(problem))
+            Problem(str(file), line=problem.line, column=1 if problem.line else 0, message=str(problem))
             for problem in error.problems
         ], ()
 

@@ -14,7 +14,7 @@ def validate_key(key: Path | None) -> None:
 
     try:
         if key is not None:
-            signatures.sign(b"", key)
+            signatures.sign(b"", key)  # a test signature, which is discarded
     except signatures.SignatureError as error:
         raise InputError(f"--sign: {error}") from None
 

@@ -55,7 +55,13 @@ def run(
     InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
     """
     __tracebackhide__ = True
-    early = "decided" if brief else "violated" if fail_early else ""
+    # When the trial may end early: once its verdict is decided, only once it is violated, or never.
+    if brief:
+        early = "decided"
+    elif fail_early:
+        early = "violated"
+    else:
+        early = ""
     process = start(scenario, options, early=early, undisturbed=undisturbed)
     try:
         process.wait()
@@ -78,12 +84,12 @@ def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
         "allow_exec": options.get("allow_exec") is True,
     }
     request = TrialRequest(
-        to_json(scenario) if isinstance(scenario, Mapping) else os.path.expanduser(scenario),
-        os.path.expanduser(options.get("out", "runs")),
-        RunOptions(**engine),
-        os.path.expanduser(options.get("network") or ""),
-        parse_pairs("--param", assignments("params", options.get("params"))),
-        parse_pairs("--set", assignments("overrides", options.get("overrides"))),
+        scenario=to_json(scenario) if isinstance(scenario, Mapping) else os.path.expanduser(scenario),
+        out=os.path.expanduser(options.get("out", "runs")),
+        options=RunOptions(**engine),
+        network=os.path.expanduser(options.get("network") or ""),
+        params=parse_pairs("--param", assignments("params", options.get("params"))),
+        sets=parse_pairs("--set", assignments("overrides", options.get("overrides"))),
         network_only=bool(engine.get("led")),
         progress=bool(options.get("progress")),
     )
@@ -93,6 +99,7 @@ def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
 def finished_run(process: RunProcess) -> Run:
     """Return the run of a process that has exited, or raise the error that ended it."""
     __tracebackhide__ = True
+    # ``over`` is the outcome that the process reported; it is empty if the process died first.
     code = process.over.get("exit_code", exit_codes.ABORTED)
     if code in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
         return Run(process.run)
@@ -105,6 +112,6 @@ def abort(process: RunProcess, cause: BaseException) -> None:
     process.stop(type(cause).__name__)
     process.wait()
     if process.over.get("exit_code") == exit_codes.NOT_HEALED:
-        finished_run(process)
+        finished_run(process)  # raises NotHealedError
     if process.run.name:
         cause.add_note(f"Seatrial run directory: {process.run}")

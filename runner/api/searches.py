@@ -35,8 +35,12 @@ class SearchResult(CampaignResult):
         tally = read_tally(search.folder, search.evidence_gap(), search.speculative_kinds())
         self.folder, self.findings, self.ended_by = search.folder, tuple(search.findings), ended_by
         self._text = ended_by or _describe(search, tally)
-        code = exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
-        self.exit_code = exit_codes.ABORTED if ended_by else exit_codes.VIOLATED if self.findings else code
+        if ended_by:
+            self.exit_code = exit_codes.ABORTED
+        elif self.findings:
+            self.exit_code = exit_codes.VIOLATED
+        else:  # ``doubt`` says why the trials cannot support a pass
+            self.exit_code = exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
         self.data: dict[str, Any] = {
             "schema": 0,
             "found": self.findings[0].to_json() if self.findings else None,
@@ -71,15 +75,16 @@ def explore(
     Raises InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
     """
     session, seed = Session(options), arguments.integer("seed", seed)
-    per_network = arguments.integer("per_network", per_network, 50)
+    per_network = arguments.integer("per_network", per_network, maximum=50)
     (loaded,) = loading.load(
         [arguments.path(scenario)], network=session.network, allow_exec=session.allow_exec,
         params=arguments.assignments("params", params), sets=arguments.assignments("overrides", overrides),
     )  # fmt: skip
-    (max_trials, within_s), is_shared = parse_budget(str(budget)), shared_network(loaded.network)
+    max_trials, within_s = parse_budget(str(budget))
+    is_shared = shared_network(loaded.network)  # all trials use one existing network, so they run serially
     with loading.campaign_errors():
         faults_file = arguments.path(faults) if faults else None
-        max_steps = arguments.integer("steps", steps, 8) or 4
+        max_steps = arguments.integer("steps", steps, maximum=8) or 4
         space = load_space(faults_file, max_steps, loaded, allow_exec=session.allow_exec)
         reset_command = parse_reset(reset) if is_shared else None
     if reset and not is_shared:

@@ -104,6 +104,7 @@ class Campaign:
         """Return one row per trial, with its parameters and verdict."""
         from runner.api.frames import frame
 
+        # Without its expectations, each trial gives a single row. Their empty columns are then dropped.
         trials = [{**trial, "expectations": ()} for trial in self._summary["trials"]]
         return frame(*tidy_table(trials), {}).drop(columns=[c for c in EXPECTATION if c != "sampled_s"])
 

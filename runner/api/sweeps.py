@@ -144,14 +144,19 @@ def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
         if is_budget_spent
         else {series.name for series in gate.series}
     )
+    if any(result.exit_code == exit_codes.NOT_HEALED for result in results):
+        return exit_codes.NOT_HEALED, ended_by
+    if ended_by:
+        return exit_codes.ABORTED, ended_by
     code = exit_codes.HELD if conclusive and required <= conclusive else exit_codes.INCONCLUSIVE
-    has_unhealed = any(result.exit_code == exit_codes.NOT_HEALED for result in results)
-    return exit_codes.NOT_HEALED if has_unhealed else exit_codes.ABORTED if ended_by else code, ended_by
+    return code, ended_by
 
 
 def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
-    """Write the sweep's state and reports."""
-    (code, ended_by), path, invalid = outcome_of(scheduler, gate), folder.path, scheduler.decision().invalid
+    """Write the sweep's state and reports, warn if it is incomplete, and return its result."""
+    code, ended_by = outcome_of(scheduler, gate)
+    path = folder.path
+    invalid = scheduler.decision().invalid  # why the trials cannot be pooled, which rules out a resume
     try:
         folder.write(gate, scheduler.decision(), scheduler.results, is_over=not ended_by)
     except DirectoryError as error:

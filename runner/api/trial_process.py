@@ -74,8 +74,9 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
     def listen(event: Mapping[str, Any]) -> None:
         if event["event"] == "run":
             emit(run=str((out / event["run"]).absolute()))
-        for line in reporter.feed(event) if reporter else ():
-            emit(note=line.show(Paint(False)))
+        if reporter:
+            for line in reporter.feed(event):
+                emit(note=line.show(Paint(False)))  # without colours
         for listener in listeners:
             listener(event)
 

@@ -47,7 +47,10 @@ class ChartPins:
         return drivers.survey(network, folder=folder)
 
     def apply(self, gate: Gate, campaign: Path, scenarios: Mapping[str, Scenario] | None = None) -> Gate:
-        """Store the pins, and return the gate with them. A sweep has no loaded ``scenarios``."""
+        """Return the gate with its Helm chart versions pinned. ``scenarios`` is None for a sweep.
+
+        The pins are written to the ``campaign`` folder, unless trials have already started (``_is_fixed``).
+        """
         if scenarios is None and not _deploys_chart(gate.series[0]):
             return gate  # a sweep may have thousands of series, all of one scenario
         try:

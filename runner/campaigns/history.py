@@ -89,7 +89,7 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
     damage += unrecorded(campaign, listed)
     recorded_runs = {record.run for record in records}
     for run in sorted(p.name for p in (campaign / TRIALS).glob("*/") if p.name not in recorded_runs):
-        trial = GateTrial(run, 1)
+        trial = GateTrial(series=run, number=1)  # a folder without a record belongs to no known series
         result = read_result(trial, campaign / TRIALS / run)
         if has_records:
             damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {trial_records.FOLDER}/")
@@ -120,7 +120,7 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     else:
         result = Result(attempt.trial, "", "inconclusive", ABORTED, (message,), unchecked=tuple(never))
     problem = ""
-    if ending:
+    if ending:  # what the campaign recorded when the trial exited
         problem = _mismatch(attempt, ending, result)
         # A trial that exited with a verdict had a journal, which may have shown a violation.
         is_deleted = ending.exit_code == INCONCLUSIVE and not result.ended
@@ -154,7 +154,8 @@ def _reclassify_failed_start(attempt: Attempt, result: Result) -> Result:
     """
     # Earlier versions stored both flags, ``unhealthy`` and ``left_unhealthy``, with the result.
     if attempt.imported:
-        return replace(result, unhealthy=attempt.imported[0], left_unhealthy=attempt.imported[1])
+        unhealthy, left_unhealthy = attempt.imported
+        return replace(result, unhealthy=unhealthy, left_unhealthy=left_unhealthy)
     if result.failed_start and attempt.after_reset:
         reason = f"the network did not start after a reset: {'; '.join(result.reasons[:1])}"
         return replace(result, outcome="violated", unhealthy=False, reasons=(reason, *result.reasons[1:]))

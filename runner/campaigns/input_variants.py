@@ -17,12 +17,13 @@ class Variant:
     _cells: dict[Hashable, Identity] = field(default_factory=dict)
 
     def admit(self, cell: Hashable, identity: Identity) -> list[str]:
-        """Add a run to this group of runs with equal inputs, or return why it does not belong.
+        """Add a run to this group of runs with equal inputs and return [], or return how its inputs differ.
 
         Runs of one parameter combination (``cell``) must agree in every input.
         """
         identity = replace(identity, settings={k: v for k, v in identity.settings.items() if k != "seed"})
         cell_identity = self._cells.get(cell, identity)
+        # Across combinations, compare with one member of the group, preferably one that recorded programs.
         reference = next((member for member in self._cells.values() if member.programs), None)
         reference = reference or next(iter(self._cells.values()), identity)
         if changes := differences(cell_identity, identity) or conflicts(reference, identity):

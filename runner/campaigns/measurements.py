@@ -28,6 +28,7 @@ class Measurement:
     resolution: float = 0.0
 
     def __post_init__(self) -> None:
+        # The sum is NaN if any of the three is.
         if math.isnan(self.value + (self.limit or 0.0) + self.resolution):
             raise ValueError("not a number")
 
@@ -56,9 +57,8 @@ def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
                 else CENSORED
             )
             metric = Metric("recovery", expectation.name)
-            if (
-                metric not in measurements or seconds > measurements[metric].value
-            ):  # expectations can share a name
+            # Expectations can share a name; keep the slowest recovery.
+            if metric not in measurements or seconds > measurements[metric].value:
                 measurements[metric] = Measurement(seconds, expectation.within_s, verdict.sampled_s or 0.0)
     return measurements
 
@@ -76,7 +76,7 @@ def _propagation(pattern: str, propagation: Propagation) -> Iterator[tuple[Metri
         }
         for name, seconds in times.items():
             ms = CENSORED if seconds is None else 1000 * seconds
-            yield Metric(name, pattern, phase), Measurement(ms, None, 1000 * propagation["resolution_s"])
+            yield Metric(name, pattern, phase), Measurement(ms, resolution=1000 * propagation["resolution_s"])
 
 
 def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Measurement]]:
@@ -86,7 +86,9 @@ def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Me
     outage = workload.outage
     seconds = outage.to_s - outage.from_s if outage else 0.0
     is_ongoing = outage is not None and outage.ongoing
-    yield Metric("outage", name), Measurement(CENSORED, seconds) if is_ongoing else Measurement(seconds)
+    # An outage that has not ended is only known to exceed its length so far.
+    outage_time = Measurement(CENSORED, limit=seconds) if is_ongoing else Measurement(seconds)
+    yield Metric("outage", name), outage_time
     for phase in PHASES:
         if latency := workload.latency.get(phase):
             values = latency.p50_ms, latency.p95_ms, latency.p99_ms

@@ -32,9 +32,9 @@ class Sources:
     def __init__(self, gate: Gate) -> None:
         pairs = {(series.file, series.network) for series in gate.series}
         files = {path for file, network in pairs for path in (file, network or network_file_of(file))}
-        reset_paths = (
-            os.path.join(gate.folder, argument) for argument in (gate.reset.run if gate.reset else ())
-        )
+        # Any argument of the reset command may name a program, relative to the gate file.
+        reset_arguments = gate.reset.run if gate.reset else ()
+        reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
         self._files = sorted(os.path.normpath(f) for f in (*files, *filter(is_program, reset_paths)) if f)
         self._image = {_IMAGE: gate.image} if gate.image else {}
 
@@ -48,7 +48,9 @@ class Sources:
         ``before`` maps paths to hashes. If it is empty, nothing was recorded, and nothing counts as changed.
         """
         now = self.hashes()
-        return [name for name in {**before, **now} if before and before.get(name) != now.get(name)]
+        if not before:
+            return []
+        return [name for name in {**before, **now} if before.get(name) != now.get(name)]
 
 
 def first_sources(records: Iterable[trial_records.Attempt]) -> Mapping[str, str]:
@@ -64,7 +66,8 @@ def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[s
     history = read_history(campaign, listed=listed)
     changed = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
     results = history.results
-    for series in () if gate.image else gate.series:  # trials in pods read the image's files
+    local_series = () if gate.image else gate.series  # trials in pods read the image's files
+    for series in local_series:
         recorded = identity_of([r for r in results if r.trial.series == series.name])
         if recorded.settings and (scenario := scenario_of(series)):
             changed += trial_identity.changes_since(recorded, scenario)

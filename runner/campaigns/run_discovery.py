@@ -92,7 +92,8 @@ def find(paths: Sequence[Path]) -> FoundRuns:
             discovered.unread[str(path)] = "there is no such folder"
             continue
         count_before = len(visited) + len(discovered.unread)
-        _search_folder(path if path.is_dir() else path.parent, discovered, visited, None, MAX_DEPTH)
+        folder = path if path.is_dir() else path.parent
+        _search_folder(folder, discovered, visited, campaign_results=None, depth=MAX_DEPTH)
         if len(visited) + len(discovered.unread) == count_before:
             discovered.unread[str(path)] = "the folder contains no runs, or only runs already listed"
     _drop_copies(discovered)
@@ -102,6 +103,7 @@ def find(paths: Sequence[Path]) -> FoundRuns:
 def _drop_copies(discovered: FoundRuns) -> None:
     """Keep one folder of each run: if copies disagree, the one with the worst outcome."""
     unique_records: dict[str, RunRecord] = {}
+    # Visit violated runs first, then inconclusive ones, then held ones.
     for record in sorted(discovered.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
         started = record.header.get("wall") or record.folder
         first = unique_records.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
@@ -125,14 +127,19 @@ def _search_folder(
         discovered.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
     # ``depth`` is the number of levels left to descend.
-    for path in subfolders if depth else ():
+    if not depth:
+        return
+    for path in subfolders:
         _search_folder(path, discovered, visited, campaign_results, depth - 1)
 
 
 def _read_run_or_list(
     folder: Path, discovered: FoundRuns, visited: set[Path], campaign_results: Mapping[str, Result] | None
 ) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
-    """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
+    """Return the subfolders to search next, and the campaign results that apply to them. Raises OSError.
+
+    A run folder is added to ``discovered`` instead, and has nothing more to search.
+    """
     run = RunDirectory(folder)
     if run.has_journal or run.verdict.exists():
         if (resolved := folder.resolve()) not in visited:
@@ -204,15 +211,15 @@ def _read_record(run: RunDirectory, campaign_result: Result | None) -> RunRecord
 def _validate_verdict(verdict: Verdict) -> None:
     """Raise VerdictError if the values needed for aggregation are invalid."""
     numbers = [verdict.sampled_s, *(n for e in verdict.expectations for n in (e.recovery_s, e.within_s))]
-    names = [verdict.scenario, *(e.name for e in verdict.expectations)]
+    names = [e.name for e in verdict.expectations]
     if (
         verdict.verdict not in ("held", "violated", "inconclusive")
         or any(not isinstance(n, int | float | None) for n in numbers)
-        or not isinstance(names[0], dict)
-        or any(not isinstance(n, str) for n in names[1:])
+        or not isinstance(verdict.scenario, dict)
+        or any(not isinstance(n, str) for n in names)
     ):
         raise VerdictError("the verdict is damaged: it has invalid values")
-    measure(verdict)
+    measure(verdict)  # raises VerdictError if a figure is damaged
 
 
 def _header(run: RunDirectory) -> dict[str, Any]:
@@ -225,7 +232,8 @@ def _header(run: RunDirectory) -> dict[str, Any]:
         elif event["event"] == "programs":
             return {**header, "programs": _programs(event.get("programs"))}
         # The countdown starts at the steady state.
-        events_left -= event["event"] == "steady" or events_left < PROGRAMS_LOOKAHEAD
+        if event["event"] == "steady" or events_left < PROGRAMS_LOOKAHEAD:
+            events_left -= 1
         if not events_left:
             break
     return header

@@ -44,6 +44,7 @@ def result_of(
 ) -> Result:
     """Read the result of an exited trial from its run folder under ``trials``."""
     result = read_result(trial, ended.folder(trials), never=never, message=ended.error_message)
+    # A negative code is the signal that killed the process, not one of Seatrial's exit codes.
     return replace(result, exit_code=ended.code if ended.code >= 0 else result.exit_code)
 
 
@@ -56,7 +57,10 @@ def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
     if gate.brief and not checks_never_rule:
         return "decided"
     may_fail = gate.rules.allowed_failures(series.times) and not trial.undisturbed
-    return "" if may_fail and (checks_never_rule or gate.rules.slower is not None) else "violated"
+    # If the gate can survive this trial's violation, other rules may still need the rest of the trial.
+    if may_fail and (checks_never_rule or gate.rules.slower is not None):
+        return ""
+    return "violated"
 
 
 def early_end_options(gate: Gate, series: Series, trial: GateTrial) -> list[str]:
@@ -178,6 +182,7 @@ class CampaignScheduler:
         series = self._series[trial.series]
         options = replace(
             self._options,
+            # The folder's name omits a sweep's values, which follow the first space.
             name=folder_name(series.name.partition(" ")[0] if series.values else series.name),
             early=early_end(self._gate, series, trial),
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,

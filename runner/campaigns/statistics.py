@@ -29,7 +29,10 @@ def wilson_interval(part: int, whole: int, *, confidence: float = 0.95) -> tuple
         * math.sqrt(proportion * (1 - proportion) / whole + z_squared_per_trial / (4 * whole))
         / (1 + z_squared_per_trial)
     )
-    return max(0.0, centre - margin) if part else 0.0, min(1.0, centre + margin) if part < whole else 1.0
+    # With no successes, or only successes, a bound is exact despite rounding errors.
+    low = max(0.0, centre - margin) if part else 0.0
+    high = min(1.0, centre + margin) if part < whole else 1.0
+    return low, high
 
 
 def quantile(values: Sequence[float], share: float) -> float:
@@ -54,8 +57,10 @@ class Comparison:
 
     @property
     def ratio(self) -> float:
-        """The current median divided by the baseline's."""
-        return self.now_s / self.before_s if self.before_s else math.inf if self.now_s else 1.0
+        """The current median divided by the baseline's; 1 if both are zero."""
+        if self.before_s:
+            return self.now_s / self.before_s
+        return math.inf if self.now_s else 1.0
 
     @property
     def has_enough_trials(self) -> bool:
@@ -115,9 +120,10 @@ def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
     rank_sum, ties, ranked = 0.0, 0, 0
     for _, group in groupby(ordered, key=lambda pair: pair[0]):
         tied = [is_new for _, is_new in group]
-        rank_sum += sum(tied) * (ranked + (len(tied) + 1) / 2)
+        mean_rank = ranked + (len(tied) + 1) / 2  # equal values share it
+        rank_sum += sum(tied) * mean_rank
         ties += len(tied) ** 3 - len(tied)
         ranked += len(tied)
-    u_excess = rank_sum - n * (n + 1) / 2 - n * m / 2
+    u_excess = rank_sum - n * (n + 1) / 2 - n * m / 2  # U minus its mean under the null hypothesis
     sigma = math.sqrt(n * m / 12 * ((n + m + 1) - ties / ((n + m) * (n + m - 1))))
     return 1 - NormalDist().cdf((u_excess - 0.5) / sigma) if sigma else 1.0

@@ -66,11 +66,15 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
 
 
 def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
-    """Add ``inputs`` to the values of one scenario's runs if their inputs differ, and return warnings."""
+    """Label one scenario's runs ``inputs=#N`` if their programs or files differ, and return warnings.
+
+    ``runs`` pairs each run with its group labels, which are modified in place.
+    """
     variants: list[Variant] = []
     indexes = [
         assign(variants, (tuple(values.items()), run.undisturbed), run.identity) for run, values in runs
     ]
+    # The scenario may have a parameter called "inputs".
     label = "input hashes" if any("inputs" in values for _, values in runs) else "inputs"
     warnings = [
         f"{label}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
@@ -80,7 +84,8 @@ def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]
         for (_, values), index in zip(runs, indexes, strict=True):
             values[label] = f"#{index + 1}"
     conclusive = [run for run, _ in runs if run.outcome != "inconclusive"]
-    if 0 < (unidentified := sum(not run.identity.programs for run in conclusive)) < len(conclusive):
+    unidentified = sum(not run.identity.programs for run in conclusive)
+    if 0 < unidentified < len(conclusive):
         warnings.append(
             f"{unidentified} of {len(conclusive)} trials did not record their node programs, which may differ"
         )
@@ -102,16 +107,9 @@ def _group_labels(records: Sequence[RunRecord]) -> list[dict[str, str]]:
     for record in records:
         paths = varying_paths[record.scenario, record.undisturbed]
         settings = {path: record.conditions.get(path, "") for path in paths}
-        values.append(
-            {
-                **record.parameters,
-                **(
-                    settings
-                    if len(settings) <= MAX_LABEL_SETTINGS
-                    else {"conditions": f"#{fingerprint(settings)}"}
-                ),
-            }
-        )
+        if len(settings) > MAX_LABEL_SETTINGS:
+            settings = {"conditions": f"#{fingerprint(settings)}"}
+        values.append({**record.parameters, **settings})
     return values
 
 

@@ -65,7 +65,7 @@ class Sweep:
         limit = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
         count = min(self.combinations, max(limit // self.times, 1))
         if count == self.combinations and self.time_s is None:
-            return [s.values for s in expand_sweep(Series("", ""), self.values)]
+            return [s.values for s in expand_sweep(Series(name="", file=""), self.values)]
         return _sample(self.values, count, random.Random(self.seed or 0))
 
     def gate(self) -> Gate:
@@ -79,6 +79,7 @@ class Sweep:
             for expanded in expand_sweep(template, {name: [value] for name, value in combination.items()})
         ]
         planned = len(series) * self.times
+        # Up to half as many trials again may replace inconclusive ones, as far as the budget allows.
         replacements = min(math.ceil(planned / 2), (self.trials or MAX_TRIALS) - planned)
         return Gate(
             f"{self.name} sweep",
@@ -93,6 +94,7 @@ class Sweep:
 
 def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random) -> list[Mapping[str, str]]:
     """Choose ``count`` distinct combinations by Latin hypercube sampling (McKay et al. 1979)."""
+    # Each parameter gets a shuffled column that uses its values evenly. Rows are combinations.
     columns = []
     for choices in values.values():
         column = [
@@ -102,7 +104,7 @@ def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random)
         rng.shuffle(column)
         columns.append(column)
     sampled = dict.fromkeys(zip(*columns, strict=True))
-    while len(sampled) < count:
+    while len(sampled) < count:  # replace duplicate rows by random combinations
         sampled[tuple(rng.choice(choices) for choices in values.values())] = None
     return [dict(zip(values, combination, strict=True)) for combination in sampled]
 

@@ -98,26 +98,34 @@ class Identity:
 
 
 def of_run(folder: Path) -> Identity:
-    """Read the identity that a run folder records."""
+    """Read a trial's inputs (settings, files, programs and shell variables) from its run folder.
+
+    A part that is missing or damaged stays empty, and is then left out of comparisons.
+    """
     run = RunDirectory(folder)
-    settings, home = _parsed(read_file(run.scenario, "", []) or b"")
+    scenario_text = read_file(run.scenario, shown="", problems=[]) or b""
+    settings, scenario_folder = _parsed(scenario_text)
     files = variables = None
+    # Runs of earlier versions have no ``inputs.json``.
     with suppress(OSError, ValueError, KeyError, TypeError):
         data = json.loads(run.inputs.read_bytes())
-        files = _relative([InputFile(**f) for f in data["files"]], home)
+        files = _relative([InputFile(**f) for f in data["files"]], scenario_folder)
         variables = _variables(data)
     return Identity(settings, files, _programs(run), variables)
 
 
 def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
+    """Return the hashes of the shell variables in stored inputs, or None if they were not recorded."""
     return {k: str(v) for k, v in dict(data["variables"]).items()} if "variables" in data else None
 
 
 def of_scenario(scenario: Scenario) -> Identity:
     """Return the identity that a trial would have now, without the programs, which only a run reports."""
-    settings, home = _settings(without_secrets(scenario.resolved))
+    settings, scenario_folder = _settings(without_secrets(scenario.resolved))
     hashes = InputHashes(scenario)
-    return Identity(settings, _relative(list(hashes.files.values()), home), variables=hashes.variables)
+    return Identity(
+        settings, _relative(list(hashes.files.values()), scenario_folder), variables=hashes.variables
+    )
 
 
 def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
@@ -146,6 +154,7 @@ def _with_outputs(
     for name, file in (pair for trial_files in outputs for pair in trial_files.items()):
         if file.kind == "member" and name.startswith(state_folders):
             marked.pop(name, None)
+        # ``rewritten``: this trial wrote the file too, although its content stayed the same.
         elif file.kind == "folder" or (name in files and files[name].rewritten):
             marked[name] = replace(files.get(name, file), written=True, rewritten=False)
     return marked
@@ -168,12 +177,12 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
             {name for name, file in files.items() if (file.path, file.digest) in programs}
             for files, programs in zip(file_sets, programs_run, strict=True)
         ]
-        changes += _diff_files(
-            *(
-                {name: file for name, file in files.items() if name not in compared[0] & compared[1]}
-                for files in file_sets
-            )
+        programs_in_both = compared[0] & compared[1]
+        before_files, after_files = (
+            {name: file for name, file in files.items() if name not in programs_in_both}
+            for files in file_sets
         )
+        changes += _diff_files(before_files, after_files)
     return [text for text, is_release in changes if not (is_release and ignore_release)]
 
 
@@ -214,6 +223,7 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
             tuple(replace(program, group="") for program in side if program.name in names)
             for side in programs
         ]
+    # Compare only the files and the shell variables that both trials have.
     first, second = (
         {file.path: file for file in (identity.files or {}).values()} for identity in (one, other)
     )
@@ -246,8 +256,10 @@ def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Itera
     for path in {**before, **after}:
         old, new = before.get(path), after.get(path)
         if old != new and not (path.endswith(_OPTIONAL) and None in (old, new)):
+            # Other values are stored as hashes, so only their path is shown.
             are_quantities = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
-            yield f"{path} ({old} → {new})" if are_quantities else path, bool(_RELEASE.match(path))
+            description = f"{path} ({old} → {new})" if are_quantities else path
+            yield description, bool(_RELEASE.match(path))
 
 
 def _diff_files(
@@ -320,6 +332,7 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
     for plugin in PluginUsage(origin).stored_plugins():
         settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
     leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, "")
+    # Make paths relative, so that the settings do not depend on where the project is checked out.
     return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
 
 

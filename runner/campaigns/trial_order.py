@@ -35,13 +35,13 @@ def remaining_trials(
         series_results = [
             result for result in results if result.trial.series == name and not result.unhealthy
         ]
-        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(
-            result.counts for result in series_results
-        ):
-            continue
+        has_conclusive_trial = any(result.counts for result in series_results)
+        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not has_conclusive_trial:
+            continue  # the series is abandoned
         # A series that has passed needs no more trials with faults, unless other rules use them.
         has_passed = tally.passes and gate.rules.depends_only_on_counts and not whole
-        for undisturbed, required in ((True, gate.undisturbed), (False, 0 if has_passed else tally.wanted)):
+        required_controls, required_with_faults = gate.undisturbed, 0 if has_passed else tally.wanted
+        for undisturbed, required in ((True, required_controls), (False, required_with_faults)):
             tried = [result for result in series_results if result.trial.undisturbed == undisturbed]
             # While the allowance lasts, inconclusive trials do not count as done, and so are replaced.
             done = sum(result.counts for result in tried) if replaces_inconclusive else len(tried)

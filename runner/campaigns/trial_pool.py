@@ -69,7 +69,7 @@ class TrialPool:
         return bool(self.running or self._resetting)
 
     def recover(self, listed: Sequence[Result] = ()) -> None:
-        """Read the trials of earlier sessions, and wait for the lease of any that was killed.
+        """Read the trials of earlier sessions, and block each network that a killed trial may still hold.
 
         ``listed`` replaces the trial records that folders of earlier versions lack.
         """
@@ -81,7 +81,7 @@ class TrialPool:
         # Check the last trial on each network. If it has no recorded end, it may still hold the lease.
         for entry in {e.attempt.network: e for e in self.history.entries.values()}.values():
             if entry.attempt.ending is None and not entry.result.ended:
-                self._await_lease(entry.attempt.trial, entry.attempt.network)
+                self._mark_network_locked(entry.attempt.trial, entry.attempt.network)
 
     def has_room(self, network: str = "") -> bool:
         """Return whether a trial may start now. ``network`` identifies its existing network, if any."""
@@ -101,7 +101,7 @@ class TrialPool:
         is_used = network and (network in self._used or any(a.imported for a in self._started))
         if self.sources and (changed := self.sources.changed(resume.first_sources(self._started))):
             self.failure = f"{short_list(changed)} changed after the first trial; restore it to resume"
-        elif self.reset and is_used and network not in self._fresh:
+        elif self.reset and is_used and network not in self._fresh:  # not reset since its last trial
             self.note(f"resetting: {' '.join(self.reset.run)}")
             try:
                 self.processes.start(network, network_reset.command(self.reset), folder=self.reset_folder)
@@ -116,7 +116,7 @@ class TrialPool:
         """Return the trials that have exited, waiting up to ``within_s``. Raises DirectoryError."""
         trials = []
         for ended in self.processes.wait(within_s):
-            if isinstance(ended.key, str):
+            if isinstance(ended.key, str):  # a reset is keyed by its network
                 self._end_reset(ended, cancelled=bool(self.processes.stopped))
             else:
                 self._end_trial(ended, cancelled=bool(self.processes.stopped))
@@ -138,7 +138,7 @@ class TrialPool:
             options = replace(request.options, name=attempt.run)
             self.processes.submit(trial, replace(request, options=options), self.words)
         except OSError as error:
-            self._end_trial(ProcessExit(trial, ABORTED, "", str(error)), cancelled=True)
+            self._end_trial(ProcessExit(trial, ABORTED, out="", err=str(error)), cancelled=True)
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
 
     def _record(self, trial: GateTrial, name: str, network: str) -> Attempt:
@@ -149,6 +149,7 @@ class TrialPool:
             names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
             attempt = replace(attempt, run=next(candidate for candidate in names if candidate not in taken))
             attempt = replace(attempt, sources=self.sources.hashes() if self.sources else {})
+            # Naming the network lets the next trial's unhealthy start count against this one.
             if self.blames:
                 attempt = replace(attempt, network=network, after_reset=network in self._fresh)
             trial_records.write(self.folder / trial_records.FOLDER, attempt)
@@ -180,18 +181,19 @@ class TrialPool:
             edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
             earlier = (r for r in self.history.results if r.run and r.trial.series == attempt.trial.series)
             ending = TrialExit(
-                code,
-                "violated" if ended.is_violated else result.outcome,
-                "" if result.counts else ended.error_message,
-                cancelled,
-                result.broken,
-                edited,
+                exit_code=code,
+                outcome="violated" if ended.is_violated else result.outcome,
+                message="" if result.counts else ended.error_message,
+                cancelled=cancelled,
+                broken=result.broken,
+                edited=edited,
+                # The unchanged scenario ran before the reset, so only the nodes can have made it invalid.
                 nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier),
             )
             self._close(attempt, ending)
         # A negative code means that a signal killed the trial, so it could not release its lease.
         if ended.code < 0 and not cancelled:
-            self._await_lease(attempt.trial, network)
+            self._mark_network_locked(attempt.trial, network)
         if code == NOT_HEALED:
             self.left_fault = True
             self.failure = f"{attempt.trial} left a fault behind; run 'seatrial heal' to remove it"
@@ -204,8 +206,8 @@ class TrialPool:
             self.history.entries[attempt.sequence] = entry = read_entry(self.folder, attempt, self.never)
             self.on_result(entry)
 
-    def _await_lease(self, trial: GateTrial, network: str) -> None:
-        """Start no trial on an existing network until the lease of its killed trial has expired."""
+    def _mark_network_locked(self, trial: GateTrial, network: str) -> None:
+        """Mark an existing network as unavailable until the lease of its killed trial has expired."""
         if network:
             self._locked_until[network] = time.monotonic() + LOCK_EXPIRY_S
             self.note(f"{trial} was lost: its lease on the network expires within {LOCK_EXPIRY_S:g} s")

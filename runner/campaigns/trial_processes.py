@@ -57,10 +57,8 @@ class ProcessExit(Generic[Key]):
     def error_message(self) -> str:
         """Why a trial left no verdict. For bad input (exit 2), the causes precede the last line."""
         lines = [line.removeprefix("seatrial: ") for line in self.err.strip().splitlines()]
-        return (
-            "; ".join(lines[-4 if self.code == BAD_INPUT else -1 :])
-            or f"the trial process exited with status {self.code}"
-        )
+        last_lines = lines[-4:] if self.code == BAD_INPUT else lines[-1:]
+        return "; ".join(last_lines) or f"the trial process exited with status {self.code}"
 
     @property
     def is_violated(self) -> bool:
@@ -126,14 +124,16 @@ class Processes(Generic[Key]):
 
     def __enter__(self) -> Self:
         # Only the main thread can install signal handlers.
-        for number in STOP_SIGNALS if threading.current_thread() is threading.main_thread() else ():
-            self._previous_handlers[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
+        if threading.current_thread() is threading.main_thread():
+            for number in STOP_SIGNALS:
+                self._previous_handlers[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
         self._check_cancel()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        # Trials that still run, for example after an exception, must heal and exit before the block ends.
         if len(self):
             self.stop("error")
         while len(self):
@@ -150,10 +150,18 @@ class Processes(Generic[Key]):
     def submit(
         self: Processes[Any], trial: GateTrial, request: TrialRequest, words: Sequence[str] = ()
     ) -> None:
-        """Start a trial. With further flags, or in a subclass that starts trials itself, call ``begin``."""
+        """Start a trial by writing its request to the stdin of a prestarted process.
+
+        With further flags (``words``), or in a subclass that starts trials itself, it goes through ``begin``.
+        """
         if words or self._is_customised:
             series = Series(
-                trial.series, str(request.scenario), 1, request.network, request.params, request.sets
+                trial.series,
+                str(request.scenario),
+                times=1,
+                network=request.network,
+                params=request.params,
+                sets=request.sets,
             )
             flags = [*words, *flags_of(request.options, verbose=request.verbose)]
             self.begin(trial, series, out=Path(request.out), words=flags, run=request.options.name)
@@ -223,7 +231,10 @@ class Processes(Generic[Key]):
         events: EventPipeReader | None = None,
         keep: Sequence[int] = (),
     ) -> None:
-        """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
+        """Start a command in its own session, so that Ctrl-C reaches it only once, via this process.
+
+        ``folder`` is its working directory, and ``keep`` lists the descriptors that it inherits.
+        """
         with self._signals_deferred():
             child = _spawn(argv, subprocess.DEVNULL, folder, events, keep)
             # Running children are keyed by their pidfd, ``ended``.
@@ -259,8 +270,10 @@ class Processes(Generic[Key]):
             self.stop("the stop event")
 
     def _read_events(self, child: _Child) -> None:
-        """Forward a trial's pending events."""
-        for event in child.events.events() if child.events and self._on_event else ():
+        """Forward a trial's pending events, and remember the name of its run."""
+        if not (child.events and self._on_event):
+            return
+        for event in child.events.events():
             if event["event"] in ("run", "verdict"):
                 child.run = str(event["run"])
             self._forward_event(child, event)
@@ -337,15 +350,16 @@ def _ended(child: _Child) -> ProcessExit[Any]:
     A child that got its request on stdin reports its outcome in a final ``{"over": …}`` line on stdout.
     """
     code = child.process.wait()
-    os.close(child.ended)
+    os.close(child.ended)  # its pidfd
     with child.out, child.err:
         stdout, err = (_content(file) for file in (child.out, child.err))
     if child.process.stdin is None:
         return ProcessExit(child.key, code, stdout, err)
     try:
         outcome = json.loads(stdout[stdout.rindex('{"over":') :].partition("\n")[0])["over"]
-    except ValueError:  # Python also exits with 1 after an exception
-        return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, "", err)
+    except ValueError:
+        # Without an outcome, the exit code is no verdict: Python also exits with 1 after an exception.
+        return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, out="", err=err)
     reasons = "\n".join([err.strip(), *outcome.get("problems", ()), outcome.get("message", "")])
     return ProcessExit(child.key, code, json.dumps(outcome.get("document")), reasons)
 

@@ -65,15 +65,15 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         verdict.verdict,
         verdict.exit_code,
         verdict.reasons,
-        {
+        recoveries={
             expectation.name: Recovery(
                 expectation.recovery_s if expectation.verdict == "held" else None, expectation.within_s
             )
             for expectation in verdict.expectations
             if expectation.phase == "after" and expectation.verdict != "unknown"
         },
-        violated,
-        _is_unhealthy(verdict),
+        broken=violated,
+        unhealthy=_is_unhealthy(verdict),
         seed=verdict.seed,
         sampled_s=verdict.sampled_s or 0.0,
         took_s=run_duration_s(directory),
@@ -87,6 +87,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     )
     if verdict.verdict != "inconclusive":
         return result
+    # An inconclusive trial may hide a crash or a violation, so inspect its journal.
     inspection, exited = _Inspection(directory), cause == "node_exited"
     return replace(
         result,
@@ -109,10 +110,12 @@ class _Inspection(Reader):
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
-            index_of(self)
-            if self.torn:  # the reader skips any unreadable last line
+            index_of(self)  # reads the whole journal through ``events``
+            # The reader has skipped an unreadable last line. That is damage if the line is complete.
+            if self.torn:
                 with open_content(self.path) as journal:
-                    self.is_damaged = deque(filter(bytes.strip, journal), 1)[0].endswith(b"\n")
+                    last_line = deque(filter(bytes.strip, journal), maxlen=1)[0]
+                    self.is_damaged = last_line.endswith(b"\n")
         except (OSError, ValueError, TypeError, RecursionError, JournalError):
             self.is_damaged = True
         self.may_have_crashed |= self.is_damaged
@@ -141,7 +144,7 @@ def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
         deploy = stored_scenario(read_bytes(directory.scenario)).network.deploy
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
-            if _CONTAINER_OR_STEADY.search(line, 0, 120):
+            if _CONTAINER_OR_STEADY.search(line, 0, 120):  # the event's name is near the start of its line
                 events.append(json.loads(line))
                 timeline_start = events[-1].get("zero", timeline_start)
     return unexcused(container_failures(events, deploy, timeline_start))
@@ -179,11 +182,11 @@ def _verdict(directory: RunDirectory) -> Verdict:
 
 
 def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:
-    """Return whether the run reached its steady state, and the reason and cause of its end."""
+    """Return whether the run reached its steady state, and the reason and cause of its end ("" if none)."""
     began = False
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
-            if match := _MILESTONE.search(line, 0, 120):
+            if match := _MILESTONE.search(line, 0, 120):  # the event's name is near the start of its line
                 if match[1] == b"end":
                     end = json.loads(line)
                     return began, str(end["why"]), end_cause(end)
@@ -200,7 +203,8 @@ def run_duration_s(directory: RunDirectory) -> float:
     """Return a run's duration in seconds from its last journal event, or 0 if unreadable."""
     try:
         with open_content(directory.journal) as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - 65536))
+            size = file.seek(0, os.SEEK_END)
+            file.seek(max(0, size - 65536))  # read only the last 64 KiB
             last = file.read().splitlines()[-1]
         return float(json.loads(last)["t"])
     except (OSError, ValueError, KeyError, IndexError, TypeError):
@@ -236,17 +240,17 @@ def from_json(data: Mapping[str, Any]) -> Result:
     if outcome not in ("held", "violated", "inconclusive"):
         raise ValueError(f"unknown verdict '{outcome}'")
     return Result(
-        GateTrial(str(data["series"]), int(data["number"]), bool(data["undisturbed"])),
-        str(data["run"]),
-        outcome,
-        int(data["exit_code"]),
-        tuple(map(str, data["reasons"])),
-        {n: Recovery(r["recovery_s"], r["within_s"]) for n, r in data["recoveries"].items()},
-        tuple(data["broken"]),
-        bool(data["unwell"]),
-        bool(data["left_unwell"]),
-        data["seed"],
-        float(data["sampled_s"]),
-        float(data["took_s"]),
-        tuple(data.get("unchecked", ())),
+        trial=GateTrial(str(data["series"]), int(data["number"]), bool(data["undisturbed"])),
+        run=str(data["run"]),
+        outcome=outcome,
+        exit_code=int(data["exit_code"]),
+        reasons=tuple(map(str, data["reasons"])),
+        recoveries={n: Recovery(r["recovery_s"], r["within_s"]) for n, r in data["recoveries"].items()},
+        broken=tuple(data["broken"]),
+        unhealthy=bool(data["unwell"]),
+        left_unhealthy=bool(data["left_unwell"]),
+        seed=data["seed"],
+        sampled_s=float(data["sampled_s"]),
+        took_s=float(data["took_s"]),
+        unchecked=tuple(data.get("unchecked", ())),
     )

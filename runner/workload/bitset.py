@@ -10,7 +10,9 @@ FULL = (1 << BITS) - 1
 
 def parse_ranges(text: str) -> Iterator[tuple[int, int]]:
     """Parse ``1200-1248,1250`` into inclusive (first, last) ranges. Raise ValueError if invalid."""
-    for part in text.split(",") if text else ():
+    if not text:
+        return
+    for part in text.split(","):
         first, _, last = part.partition("-")
         low = int(first)
         high = int(last) if last else low
@@ -31,8 +33,9 @@ class Bitset:
         """Add the numbers from ``first`` to ``last``, inclusive."""
         for block in range(first // BITS, last // BITS + 1):
             low_bit, high_bit = max(first - block * BITS, 0), min(last - block * BITS, BITS - 1)
-            bits = self._blocks.get(block, 0) | ((1 << (high_bit - low_bit + 1)) - 1) << low_bit
-            self._blocks[block] = FULL if bits == FULL else bits
+            mask = ((1 << (high_bit - low_bit + 1)) - 1) << low_bit
+            bits = self._blocks.get(block, 0) | mask
+            self._blocks[block] = FULL if bits == FULL else bits  # full blocks share one object
 
     def __len__(self) -> int:
         return sum(bits.bit_count() for bits in self._blocks.values())
@@ -62,6 +65,7 @@ class Bitset:
 
     @staticmethod
     def _from_blocks(blocks: Iterable[tuple[int, int]]) -> Bitset:
+        """Build a set from (block index, bitmap) pairs. Empty blocks are dropped; full ones are shared."""
         result = Bitset()
         result._blocks = {n: FULL if bits == FULL else bits for n, bits in blocks if bits}
         return result

@@ -83,7 +83,8 @@ class RequestTemplate:
         """A short description of the request."""
         if argv := self.program or self.ask.command:
             return " ".join(argv)
-        method = self.method or ("POST" if self.ask.sent or self.body else "GET")
+        has_body = self.ask.sent or self.body
+        method = self.method or ("POST" if has_body else "GET")
         return self.ask.rpc or f"{method} {self.ask.http}"
 
 

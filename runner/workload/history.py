@@ -145,11 +145,12 @@ class Stream:
     _settled: int = 0
 
     def due(self, number: int) -> float:
-        """Return a request's scheduled time."""
+        """Return a request's scheduled time: requests are ``every`` seconds apart, from ``first`` on."""
         return self.first + number * self.every
 
     def from_(self, t: float) -> int:
         """Return the number of the first request scheduled at ``t`` or later."""
+        # The 1e-6 keeps a rounding error from skipping a request that is scheduled exactly at ``t``.
         return max(0, ceil((t - self.first) / self.every - 1e-6))
 
     def acknowledged_at(self, number: int) -> float:
@@ -188,6 +189,7 @@ class Stream:
 
     def settled(self) -> float:
         """Return the time before which every scheduled request has a recorded outcome."""
+        # ``_settled`` is the request number at which the previous search stopped.
         first_unrecorded = self.outcomes.find(UNRECORDED, self._settled, self.sent)
         self._settled = self.sent if first_unrecorded < 0 else first_unrecorded
         return self.due(self._settled)
@@ -358,7 +360,7 @@ class WorkloadHistory:
 
     @property
     def stopped(self) -> float:
-        """The scheduled time of the last request sent."""
+        """The scheduled time of the last request sent, or the workload's start (``at``) if none was."""
         return max(
             (stream.due(stream.sent - 1) for stream in self.streams.values() if stream.sent), default=self.at
         )

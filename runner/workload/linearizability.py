@@ -65,6 +65,7 @@ def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
         min(_Register(operations_of_key).candidates(), key=itemgetter(0), default=None)
         for operations_of_key in by_key.values()
     )
+    # A candidate is (time, function that builds the anomaly), so only each register's earliest is built.
     return sorted((candidate[1]() for candidate in earliest if candidate), key=lambda anomaly: anomaly.t)
 
 
@@ -118,6 +119,7 @@ class _Register:
             if kind != READ:
                 writers[value] = operation
             elif outcome == OK:
+                # ``span`` is [earliest end, latest start] of this value's reads.
                 if (span := reads.get(value)) is None:
                     reads[value] = [end, start]
                     continue
@@ -249,11 +251,11 @@ class _Register:
         return Anomaly(kind, tuple(sorted(dict.fromkeys(evidence), key=itemgetter(0, 1, 2))))
 
     def _observer(self, value: Value) -> Operation | None:
-        """Return the first operation that shows that the register had a value."""
+        """Return the first completed read of a value, or else the compare-and-set that replaced it."""
         if value not in self._reads:
             return self._replaced_by.get(value)
         reads = (read for read in self._operations if read.kind == READ and read.outcome == OK)
-        return min((read for read in reads if read.value == value), key=itemgetter(1))
+        return min((read for read in reads if read.value == value), key=lambda read: read.end)
 
     def _never_written(self, value: Value) -> Anomaly:
         """Build the anomaly of a value that was observed, although no write of it can have taken effect."""
@@ -274,9 +276,8 @@ class _Register:
             value = writer.value
             positions[value] = len(positions)
         members = (operation for operation in self._operations if operation.value in positions)
-        return [
-            operation for operation in members if operation.kind != READ or operation.outcome == OK
-        ], positions
+        usable = [operation for operation in members if operation.kind != READ or operation.outcome == OK]
+        return usable, positions
 
     def _with_connecting_writes(
         self, positions: dict[Value, int], *ends: Operation
@@ -303,13 +304,17 @@ class _Register:
             if positions[operation.value] < positions[value]
             or (operation.value == value and operation.kind != READ)
         )
-        late = min((operation for operation in predecessors if operation.start > end), key=itemgetter(0))
+        late = min(
+            (operation for operation in predecessors if operation.start > end),
+            key=lambda operation: operation.start,
+        )
         return self._anomaly("order", *self._with_connecting_writes(positions, early, late))
 
     def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
         """Build the anomaly of two chains that would each have to precede the other."""
         end, start, outer_operations = self._straddle(outer.root, inner.last_start, inner.first_end)
-        return self._anomaly("order", *outer_operations, *self._straddle(inner.root, start, end)[2])
+        _, _, inner_operations = self._straddle(inner.root, ends_before=start, starts_after=end)
+        return self._anomaly("order", *outer_operations, *inner_operations)
 
     def _straddle(
         self, root: Value, ends_before: float, starts_after: float
@@ -321,7 +326,10 @@ class _Register:
         writes between them.
         """
         members, positions = self._chain_members(root)
-        late = min((operation for operation in members if operation.start > starts_after), key=itemgetter(0))
+        late = min(
+            (operation for operation in members if operation.start > starts_after),
+            key=lambda operation: operation.start,
+        )
         if late.value is None:  # the register was empty before any operation
             return -inf, late.start, [late]
         early = min(

@@ -29,7 +29,7 @@ class ReadTimes:
         self._times, self._counts = array("d"), array("I")
 
     def add(self, t: float, count: int = 1) -> None:
-        """Record answered reads that were sent at ``t``."""
+        """Record answered reads sent at ``t``: in the preceding bucket if it is recent, else in a new one."""
         index = bisect_right(self._times, t)
         if index and t - self._times[index - 1] < _BUCKET_S:
             self._counts[index - 1] += count

@@ -39,7 +39,10 @@ class Inclusion:
     unheard: Sequence[int]
 
     def between(self, start: int, end: int) -> tuple[int, int, int, int]:
-        """Return the block inclusion counts for the writes scheduled in seconds ``[start, end)``."""
+        """Count the writes scheduled in seconds ``[start, end)``, from the cumulative counts.
+
+        Returns (acknowledged, certainly included in time, possibly included in time, without a response).
+        """
         first, last = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
         return (
             self.acknowledged[last] - self.acknowledged[first],

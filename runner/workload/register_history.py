@@ -120,7 +120,7 @@ class RegisterHistory:
         result = []
         for batch in self._batches:
             start_offset_s = end_offset_s = self._batches[0].offset_s
-            if self.clock_error_s:
+            if self.clock_error_s:  # several hosts: widen each interval by its offset's error
                 start_offset_s, end_offset_s = batch.offset_s - batch.error_s, batch.offset_s + batch.error_s
             result += [
                 Operation(operation.start + start_offset_s, operation.end + end_offset_s, *operation[2:])
@@ -176,6 +176,9 @@ class RegisterHistory:
             for operation in self.operations
         }
         for key, value in sorted(pair for pair in observed if pair[1]):
-            request = origin(str(value))  # (stream, number)
-            if request and request[1] not in self._recorded.get(request[0], ()):
-                yield Operation(-inf, inf, WRITE, key, value, None, UNKNOWN, "an unrecorded request")
+            request = origin(str(value))
+            if not request:  # the workload writes no such value
+                continue
+            stream, number = request
+            if number not in self._recorded.get(stream, ()):
+                yield Operation(-inf, inf, WRITE, key, value, outcome=UNKNOWN, node="an unrecorded request")

@@ -136,7 +136,8 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
         if name.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / name.removesuffix(".xz")):
             name = name.removesuffix(".xz")
         # Schema 0 covers only the core files. Later schemas cover every regular file that is not hidden.
-        is_covered = is_file and (known is None or known.schema_ > 0) and "/." not in f"/{name}"
+        is_hidden = "/." in f"/{name}"
+        is_covered = is_file and (known is None or known.schema_ > 0) and not is_hidden
         if is_covered or _is_core(name) or (known is not None and name in known.files):
             _hash_file(content, name, run_metadata)
         else:
@@ -169,10 +170,8 @@ def write_manifest(path: Path, key: Path | None = None) -> None:
     text = ""
     with suppress(ManifestError):
         existing, raw = read(path)
-        if (existing.files, existing.model_dump(include=set(content.metadata))) == (
-            content.files,
-            content.metadata,
-        ):
+        existing_metadata = existing.model_dump(include=set(content.metadata))
+        if (existing.files, existing_metadata) == (content.files, content.metadata):
             text = raw.decode()
     if not text:
         origin = {"seatrial": runner.__version__, "made": datetime.now(UTC).isoformat(timespec="seconds")}
@@ -203,7 +202,9 @@ def read(path: Path) -> tuple[Manifest, bytes]:
             f"{file}: invalid manifest: {location[:80] or 'top level'}: {first_error['msg']}"
         ) from None
     for name in manifest.files:
-        if not (_is_inside(name) if manifest.schema_ else _is_core(name)):
+        # Schema 0 may list only the core files. Later schemas may list any path inside the folder.
+        is_allowed = _is_inside(name) if manifest.schema_ else _is_core(name)
+        if not is_allowed:
             raise ManifestError(
                 f"{file}: invalid manifest entry '{name[:200]}': expected a gate or run file in this folder"
             )
@@ -285,7 +286,10 @@ def _open_regular_file(file: Path) -> BufferedReader | None:
 def _hash_file(
     folder_content: FolderContent, name: str, run_metadata: list[dict[str, Any]] | None = None
 ) -> None:
-    """Hash a file if it exists. For a journal, compressed or not, also append to ``run_metadata``."""
+    """Store a file's hash in ``folder_content.files``; "" if it is damaged or not a regular file.
+
+    A missing file gets no entry. A journal may be compressed, and its metadata is added to ``run_metadata``.
+    """
     file = folder_content.path / name
     is_journal = run_metadata is not None and file.name == "journal.jsonl"
     is_compressed = is_journal and not os.path.lexists(file)

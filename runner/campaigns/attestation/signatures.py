@@ -71,9 +71,10 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
             .splitlines()
         )
         for principal in principals:
-            if not _run_ssh_keygen(
+            verification = _run_ssh_keygen(
                 "verify", *signature_args, "-f", str(signers), "-I", principal, data=data
-            ).returncode:
+            )
+            if not verification.returncode:
                 return Signer(signer.key, principal)
     raise InvalidSignature(f"it was signed with {signer.key}, which {signers} does not allow")
 

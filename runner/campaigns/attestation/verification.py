@@ -70,10 +70,8 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
     A whole missing or added run is one finding. If all files match, the metadata is compared too.
     """
     omitted = omitted_files(evidence, found)
-    listed, actual = (
-        {name: digest for name, digest in evidence.files.items() if name not in omitted},
-        found.files,
-    )
+    listed = {name: digest for name, digest in evidence.files.items() if name not in omitted}
+    actual = found.files
     for name, sha256 in listed.items():
         if name in actual and actual[name] != sha256:
             yield Finding(
@@ -104,7 +102,8 @@ def verify_results(
         journal, scenario, verdict = (
             prefix + name for name in ("journal.jsonl", "scenario.yaml", "verdict.json")
         )
-        if not all(map(found.files.get, (journal, scenario, verdict))) or {journal, scenario} & set(changed):
+        is_readable = all(map(found.files.get, (journal, scenario, verdict)))  # each has a hash
+        if not is_readable or {journal, scenario} & set(changed):
             continue
         difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
         # Only runs of earlier versions lack ``inputs.json``.
@@ -112,6 +111,7 @@ def verify_results(
             yield Finding(verdict, "untrue", difference)
         elif difference:
             notes.append(f"{verdict} is from an earlier version of Seatrial; {difference}")
+    # A gate's decision is checked only if every file could be hashed.
     if found.files.get(gates.FILE) and all(found.files.values()):
         yield from _verify_gate(found, allow_exec=allow_exec)
 
@@ -119,7 +119,11 @@ def verify_results(
 def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:
     """Collapse paths to their run folder if ``others`` has no file in that folder."""
     other_runs = set(map(_run_of, others))
-    return sorted({name if (run := _run_of(name)) in other_runs or not run else run for name in names})
+    collapsed: set[str] = set()
+    for name in names:
+        run = _run_of(name)
+        collapsed.add(run if run and run not in other_runs else name)
+    return sorted(collapsed)
 
 
 def _run_of(name: str) -> str:
@@ -128,7 +132,10 @@ def _run_of(name: str) -> str:
 
 
 def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
-    """Return how a verdict differs from its journal's, and whether it hides a violation or is unreadable."""
+    """Judge a run again; return how its stored verdict differs ("" if not), and whether that is serious.
+
+    It is serious if the stored verdict hides a violation, or if the run cannot be judged.
+    """
     try:
         original = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
         scenario = stored_scenario(read_bounded(run / "scenario.yaml") or b"", allow_exec=allow_exec)
@@ -195,6 +202,7 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
                 f"which does not match its entry ({result.outcome})"
             )
             yield Finding(gates.FILE, "untrue", text)
+    # The remaining results are not listed in ``gate.json``. Only held trials may be omitted.
     for result in (r for r in results.values() if r.run and not r.held):
         yield Finding(
             gates.FILE, "untrue", f"it omits {gates.TRIALS}/{result.run}, which is {result.outcome}"
@@ -229,7 +237,10 @@ def _verify_coverage(
 
 
 def _comparable_fields(result: Result) -> tuple[Any, ...]:
-    """Return the fields of a result that must be equal in ``gate.json`` and in the trial's folder."""
+    """Return the fields of a result that must be equal in ``gate.json`` and in the trial's folder.
+
+    These are the outcome, the recovery times and the violated ``never`` predicates (``broken``).
+    """
     recovered = {
         name: (_rounded(recovery.seconds), recovery.within_s) for name, recovery in result.recoveries.items()
     }

@@ -64,6 +64,7 @@ def contents(programs: Sequence[str] = ()) -> dict[str, Path]:
     entries = {f"{image.CODE}/{archive_path}": path for archive_path, path in files.items() if path.is_file()}
     tools = {f"/usr/local/bin/{Path(name).name}": Path(shutil.which(name) or name) for name in programs}
     tools["/bin/sh"] = Path("/bin/sh")
+    # Add the shared libraries that the programs and the extension modules link to.
     libraries = image.linked([*tools.values(), *(p for p in entries.values() if ".so" in p.suffixes)])
     return entries | tools | {str(p): p for p in libraries}
 
@@ -77,7 +78,7 @@ def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
         for archive_path, path in contents(programs).items():
             if archive_path.lstrip("/") not in existing:
                 tar.add(path.resolve(), archive_path.lstrip("/"))
-    file.seek(0, 2)
+    file.seek(0, 2)  # to the end of the file
 
 
 if __name__ == "__main__":

@@ -48,7 +48,9 @@ HEARTBEAT_S = 10.0
 def encode_trial(scenario: str, options: Sequence[str], files: bytes = b"") -> str:
     """Encode a trial, with a tar archive of its ``files``, as gzipped JSON in base64."""
     trial = {"scenario": scenario, "options": list(options), "files": base64.b64encode(files).decode()}
-    return base64.b64encode(gzip.compress(json.dumps(trial).encode(), 1 if files else 9)).decode()
+    # A trial without files should fit into an environment variable. With files, speed matters more.
+    compressed = gzip.compress(json.dumps(trial).encode(), compresslevel=1 if files else 9)
+    return base64.b64encode(compressed).decode()
 
 
 def _await_trial() -> Mapping[str, object]:
@@ -72,13 +74,14 @@ def _extract_files(trial: Mapping[str, object], root: Path = Path("/")) -> None:
         return
     with tarfile.open(fileobj=io.BytesIO(base64.b64decode(str(trial["files"])))) as tar:
         for member in tar:
-            path, source = root / member.name, tar.extractfile(member)
+            path, source = root / member.name, tar.extractfile(member)  # no source for a folder
             try:
                 (path.parent if source else path).mkdir(parents=True, exist_ok=True)
                 content = source.read() if source else None
+                # A file that already has this content is left alone.
                 if content is not None and not (path.is_file() and path.read_bytes() == content):
                     path.unlink(missing_ok=True)
-                    path.touch(member.mode & 0o777 | 0o600)
+                    path.touch(member.mode & 0o777 | 0o600)  # the owner can always read and write it
                     path.write_bytes(content)
             except OSError as error:
                 sys.exit(
@@ -102,7 +105,7 @@ def _command(trial: Mapping[str, object]) -> list[str]:
 
 
 def _run() -> int:
-    """Run the trial, copying its output to the container log."""
+    """Run the trial, copying its output to the container log, and return its exit code."""
     argv = _command(_await_trial())
     child = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     PID.write_text(str(child.pid))
@@ -182,7 +185,7 @@ def _run_from_stdin() -> None:
     poll.register(pidfd, select.POLLIN)
     poll.register(0, select.POLLIN)
     while pidfd not in (ready := dict(poll.poll(HEARTBEAT_S * 1000))):
-        if 0 in ready:
+        if 0 in ready:  # input or EOF on stdin
             if not os.read(0, 4096):
                 poll.unregister(0)
             child.send_signal(signal.SIGTERM)
@@ -211,6 +214,7 @@ def _print_scenario() -> None:
 
 def _follow(skip_lines: str = "0") -> None:
     """Stream the journal to stdout until the trial ends, omitting the first ``skip_lines`` lines."""
+    # Wait for the journal to appear. The file ``CODE`` appears when the trial has ended.
     while not (journals := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
         time.sleep(POLL_S)
     for path in journals:
@@ -241,6 +245,7 @@ def _write_archive() -> None:
 
 
 def _interrupt_trial() -> None:
+    """Send SIGINT to the trial, unless it has ended and written its exit code."""
     if not CODE.exists():
         os.kill(int(PID.read_text()), signal.SIGINT)
 

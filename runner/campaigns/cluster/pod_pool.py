@@ -104,7 +104,7 @@ def pod_settings(
             raise SetupError(
                 f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
-        uploads.select(scenario)
+        uploads.select(scenario)  # raises SetupError if the files are too large
     clusters = {(str(config.get("context", "")), agent_namespace(config)) for config in driver_settings}
     if len(clusters) > 1 or (context and any(name != context for name, _ in clusters)):
         raise SetupError(
@@ -116,10 +116,9 @@ def pod_settings(
     # Trials that share an existing network (``shares``) run serially, so one pod per network suffices.
     has_own_networks = any(not series.shares for series in gate.series)
     max_parallel = gate.trials() if has_own_networks else len({series.shares for series in gate.series})
-    cluster, deploy = (
-        Cluster(pod_context),
-        next(filter(None, map(namespace_deployment, scenarios.values())), None),
-    )
+    cluster = Cluster(pod_context)
+    # The first deployment that creates a namespace for each trial, if any.
+    deploy = next(filter(None, map(namespace_deployment, scenarios.values())), None)
     if deploy:
         require_for_deployment(cluster, namespace)
     privileged = len(driver_settings) < len(scenarios)  # the other networks run inside the pod
@@ -266,7 +265,7 @@ class PodPool(TrialProcesses):
             pod = self._pod(index)
             try:
                 pod.wait(self._shutting_down)
-                pod.ask([*ENTRYPOINT, "stay"])
+                pod.ask([*ENTRYPOINT, "stay"])  # a keep-alive
                 failing_since = 0.0
                 self._lost_pods.pop(index, None)
                 with contextlib.suppress(queue.Empty):
@@ -286,7 +285,7 @@ class PodPool(TrialProcesses):
             trial = _serialize_task(task)
         except (NetworkError, SetupError, ValueError) as error:
             code = ABORTED if isinstance(error, NetworkError) else BAD_INPUT
-            self._exits.put(ProcessExit(task.trial, code, "", str(error)))
+            self._exits.put(ProcessExit(task.trial, code, out="", err=str(error)))
             return
         try:
             stream = pod.speak([*ENTRYPOINT, "trial"])
@@ -304,7 +303,8 @@ class PodPool(TrialProcesses):
             self._exits.put(ProcessExit(task.trial, code, run, output))
         except Exception as error:  # the gate waits for a result, whatever went wrong
             reason = f"the trial returned no result: {error}"
-            self._exits.put(ProcessExit(task.trial, -signal.SIGKILL, "", reason))  # treat it as killed
+            # Treat the trial as killed.
+            self._exits.put(ProcessExit(task.trial, -signal.SIGKILL, out="", err=reason))
 
     def _exchange(self, stream: ExecStream, trial: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
@@ -314,6 +314,7 @@ class PodPool(TrialProcesses):
                 writer.write(trial.encode() + b"\n")
                 writer.flush()
                 while True:
+                    # Forward a new stop request: any further input makes the trial heal and end.
                     if stops_sent < self._stop_requests:
                         stops_sent = self._stop_requests
                         writer.write(b"end\n")
@@ -334,7 +335,7 @@ class PodPool(TrialProcesses):
             raise NetworkError(
                 f"the connection to the worker pod was lost{f' ({last_line[0]})' if last_line else ''}"
             )
-        return bytes(archive).lstrip(b"\n")
+        return bytes(archive).lstrip(b"\n")  # the pod sends blank lines as keep-alives
 
 
 def _serialize_task(task: _Task) -> str:
@@ -356,4 +357,4 @@ def _serialize_task(task: _Task) -> str:
 
 
 def _not_started(task: _Task, reason: str) -> ProcessExit[Key]:
-    return ProcessExit(task.trial, ABORTED, "", reason)
+    return ProcessExit(task.trial, ABORTED, out="", err=reason)

@@ -31,12 +31,12 @@ class Availability(NamedTuple):
         return [] if self.is_stated else [{"always": {"available": fields}, "name": "availability"}]
 
     def outage_durations(self) -> list[str]:
-        """Return durations that show a missed limit, and that leave time for other faults."""
+        """Return two outage durations: just beyond ``within_s``, and twice that, to fit other faults."""
         return [f"{multiple * ceil(self.within_s + MARGIN_S)}s" for multiple in (1, 2)]
 
 
 def availability_of(scenario: Scenario) -> Availability | None:
-    """Return the scenario's ``available``, or derive it from the recovery deadline.
+    """Return the scenario's ``available``, or derive it from the recovery deadline; None if neither works.
 
     Only a network that declares its ``quorum`` promises to work without the other nodes.
     """
@@ -48,7 +48,7 @@ def availability_of(scenario: Scenario) -> Availability | None:
     for expectation, predicate in sorted(predicates, key=lambda pair: pair[0].phase != "always"):
         if isinstance(predicate, Available):
             return Availability(
-                predicate.within.seconds(units), predicate.fact, expectation.phase == "always"
+                predicate.within.seconds(units), predicate.fact, is_stated=expectation.phase == "always"
             )
     deadlines = [within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after"]
     if not deadlines or "quorum" not in scenario.resolved["network"]:
@@ -62,4 +62,5 @@ def availability_of(scenario: Scenario) -> Availability | None:
     ]
     if progress_deadlines:  # a fact such as 'finalized' may rise rarely
         return Availability(*min(progress_deadlines))
+    # Without a ``progress`` expectation, only a workload can show availability.
     return Availability(min(LONGEST_ELECTION_S, max(deadlines))) if scenario.workload else None

@@ -69,7 +69,7 @@ def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Pl
 
 def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
     """Format the scenario of one trial."""
-    return _text(with_timeline(scenario, timeline), seed, [])
+    return _text(with_timeline(scenario, timeline), seed, heading=[])
 
 
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
@@ -95,10 +95,8 @@ def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str
     document = {**document, "name": f"{document['name']}-explored", "seed": seed}
     leading_keys = ("seatrial", "name", "seed", "network", "limits")
     output_lines = list(heading)
-    for key in (
-        *leading_keys,
-        *(k for k in document if k not in (*leading_keys, "timeline", "expect", RESOLVED)),
-    ):
+    other_keys = [k for k in document if k not in (*leading_keys, "timeline", "expect", RESOLVED)]
+    for key in (*leading_keys, *other_keys):
         output_lines += lines(key, document[key]) if key in document else []
     output_lines += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
     return "\n".join([*output_lines, *lines(RESOLVED, document[RESOLVED])]) + "\n"

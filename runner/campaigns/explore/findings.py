@@ -74,7 +74,7 @@ def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] =
     All outages of a healthy quorum look alike, so they are told apart by the kinds of the active ``faults``.
     """
     cause = violation.causes[0]
-    output = re.sub(r"\w*\d\w*", "#", cause.output)
+    output = re.sub(r"\w*\d\w*", "#", cause.output)  # mask every word that contains a digit
     at_s = violation.failed_s if cause.condition == Available.name else None
     kinds = sorted({fault.kind for fault in faults if at_s is not None and _is_active(fault, at_s)})
     return repr((violation.phase, replace(cause, height=None, key="", output=output), *kinds))
@@ -129,7 +129,8 @@ class Coverage:
         that has worked once.
         """
         misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
-        if misses < MAX_MISSES or row.verified >= (1 if is_requested else misses):
+        required_verifications = 1 if is_requested else misses
+        if misses < MAX_MISSES or row.verified >= required_verifications:
             return ""
         return f"{kind}: no effect was verified in {misses} of {row.injected} attempts"
 

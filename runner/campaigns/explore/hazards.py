@@ -35,15 +35,15 @@ def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
     """Return a label if a plan has more twins than its quorum tolerates. A majority quorum tolerates none."""
     if plan is None or not twin_originals(plan):
         return ()
-    is_quorum = honest_quorum(plan)
-    return () if is_quorum and plan.scenario.network.quorum > 1 / 2 else ("more than f twins",)
+    is_tolerated = honest_quorum(plan) and plan.scenario.network.quorum > 1 / 2
+    return () if is_tolerated else ("more than f twins",)
 
 
 def _hazard(step: Mapping[str, Any]) -> str:
     """Return the label of a step that exceeds the usual fault model, or "" for any other step."""
     kind = kind_of(step)
     fields = step[kind] if isinstance(step.get(kind), Mapping) else {}
-    if fields.get("wipe", kind == "churn"):
+    if fields.get("wipe", kind == "churn"):  # churn wipes by default
         return "disk wipe"
     if kind == "starve" and fields.get("disk") == "full":
         return "full disk"

@@ -37,7 +37,10 @@ MAX_VARIANTS = 50
 def load_space(
     faults: Path | None, steps: int, scenario: Scenario, *, allow_exec: bool = False
 ) -> SearchSpace:
-    """Load the search space of steps. Raises SetupError if the file is invalid or empty."""
+    """Build the search space from the file ``faults``, or else from the default steps.
+
+    ``steps`` is the most steps in a schedule. Raises SetupError if the file is invalid or empty.
+    """
     network = scenario.network
     outages = [] if faults else _outages(scenario)
     if faults:
@@ -53,7 +56,7 @@ def load_space(
         election_s=_election_s(scenario),
         units=network.units,
         defaults=defaults,
-        outages=frozenset(range(len(templates) - len(outages), len(templates))),
+        outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
     )
 
 
@@ -89,11 +92,14 @@ def _step_problem(
 ) -> str:
     """Return why a step, or one of its options, can never be planned; "" if all can.
 
-    ``others`` are named steps, to which it may refer.
+    The step may refer to the ``named_steps``.
     """
 
     def concrete_step(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
-        return {"at": "0s", **SearchSpace([step]).written(GeneratedStep(0, tuple(picks), 0))}
+        return {
+            "at": "0s",
+            **SearchSpace([step]).written(GeneratedStep(template=0, picks=tuple(picks), at_s=0)),
+        }
 
     def planning_problem(picks: Sequence[int]) -> str:
         step = concrete_step(template, picks)
@@ -104,6 +110,7 @@ def _step_problem(
         ]
         if step.get("for") == "rest":  # 'after: faults' needs a fault that ends
             step["for"] = "1h"
+        # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
         reasons = (
             plan_timeline(scenario, [*extra_steps, step], seed)[1]
             for extra_steps in ([], referenced_steps)
@@ -146,8 +153,11 @@ def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, 
             for other in parsed.data
             if "name" in other and other is not step and not has_empty_choice(other)
         ]
-        problem = "'any' is empty: list at least one value" if has_empty_choice(step) else ""
-        if problem := problem or (_step_problem(step, scenario, named_steps) if scenario else ""):
+        if has_empty_choice(step):
+            problem = "'any' is empty: list at least one value"
+        else:
+            problem = _step_problem(step, scenario, named_steps) if scenario else ""
+        if problem:
             problems.append(f"{file}:{parsed.where((index,)).line}: {problem}")
     if problems:
         raise SetupError("\n".join(problems))

@@ -26,6 +26,7 @@ def first_laggard(
     A node has caught up if, when the next round begins, it has the height that the network had when this
     round's faults ended. ``rounds`` has the faults of each schedule.
     """
+    # Each pause between two rounds: (index of the earlier round, end of its faults, start of the next).
     recoveries = [
         (index, earlier[1], later[0])
         for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
@@ -36,13 +37,14 @@ def first_laggard(
     height_at_heal = 0.0
     for event in events:
         judge.feed(event)
-        origin, snapshot = judge.history.zero, judge.history.snapshot
+        origin, snapshot = judge.history.zero, judge.history.snapshot  # the timeline starts at ``origin``
         if event["event"] != "sample" or origin is None or snapshot is None:
             continue
         if not recoveries:
             break
         index, healed_s, next_round_s = recoveries[0]
         if snapshot.t - origin >= next_round_s:
+            # ``heights`` is still from the previous sample, the last before the next round.
             if behind := [node for node, height in heights.items() if height < height_at_heal]:
                 return index, behind[0]
             recoveries.pop(0)

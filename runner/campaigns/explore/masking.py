@@ -29,6 +29,7 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
     predicted = phases(plan)
     for occurrence in plan.occurrences:
         claims = occurrence.fault.claims()
+        # A link fault claims "shaped". A node fault needs enough time in which its targets can be observed.
         if "shaped" in claims and not _can_measure_links(plan, occurrence, predicted):
             return occurrence.step
         needs_writes = bool(claims & {"fsync", "crash_point"})

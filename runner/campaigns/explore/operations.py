@@ -17,7 +17,7 @@ def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, A
     """Return a template for each operation that may run. An ``undo`` runs only as part of its operation."""
     operations, steps = scenario.network.operations, []
     forbidden = () if allow_exec else needing_exec(scenario)
-    for name in _leading(scenario):
+    for name in _standalone_operations(scenario):
         if name not in forbidden:
             definition = scenario.resolved["network"]["operations"][name]
             targets = {key: value for key, value in definition.items() if key in Targets.model_fields}
@@ -30,7 +30,11 @@ def needing_exec(scenario: Scenario) -> list[str]:
     """Return the operations that run a command, or whose ``undo`` does."""
     operations = scenario.network.operations
     command_operations = {name for name, operation in operations.items() if operation.command}
-    return [name for name in _leading(scenario) if command_operations & {name, operations[name].undo}]
+    return [
+        name
+        for name in _standalone_operations(scenario)
+        if command_operations & {name, operations[name].undo}
+    ]
 
 
 def membership_changes(scenario: Scenario) -> list[Request]:
@@ -39,7 +43,7 @@ def membership_changes(scenario: Scenario) -> list[Request]:
     return [request for request in requests if request and request.new_stake is not None]
 
 
-def _leading(scenario: Scenario) -> list[str]:
+def _standalone_operations(scenario: Scenario) -> list[str]:
     """Return the names of the operations, except those that only undo another operation."""
     operations = scenario.network.operations
     undos = {operation.undo for operation in operations.values()}

@@ -72,15 +72,16 @@ class Pace:
         """Stretch a round's times to the network's pace, unless it has a fault that the user requested."""
         if any(step.template not in space.defaults for step in steps):
             return steps
-        outages = (space.duration_s(step) for step in steps if step.template in space.outages)
-        scale = self.scale(max([NOMINAL_S, *(seconds / OUTAGE_REACTIONS for seconds in outages)]))
+        # A long outage already suits a slower network, so its round is stretched less.
+        outages_s = (space.duration_s(step) for step in steps if step.template in space.outages)
+        suited_s = max([NOMINAL_S, *(seconds / OUTAGE_REACTIONS for seconds in outages_s)])
+        scale = self.scale(suited_s)
         return tuple(replace(step, scale=scale) for step in steps)
 
     def add(self, timings: Timings) -> None:
-        """Add the times of a trial."""
-        self.recoveries = [*self.recoveries, *(end - start for start, end in timings.recoveries)][
-            :MEASUREMENTS
-        ]
+        """Add a trial's recovery and election times, keeping only the first ``MEASUREMENTS`` of each."""
+        new_recoveries_s = [end - start for start, end in timings.recoveries]
+        self.recoveries = [*self.recoveries, *new_recoveries_s][:MEASUREMENTS]
         self.elections = [*self.elections, *timings.elections][:MEASUREMENTS]
 
     def to_json(self) -> dict[str, Any]:
@@ -98,17 +99,20 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
     waiting: dict[float, list[LiveRecovery]] = {}
     for event in events:
         judge.feed(event)
-        origin, snapshot = judge.history.zero, judge.history.snapshot
+        origin, snapshot = judge.history.zero, judge.history.snapshot  # the timeline starts at ``origin``
         if event["event"] != "sample" or origin is None or snapshot is None:
             continue
+        # Once a round's faults have ended, follow its recovery. ``waiting`` is keyed by that end.
         while spans and origin + spans[0][1] <= snapshot.t:
             start, end = spans.pop(0)
             waiting[end] = [
                 judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
             ]
-        for end in [
+        # A round has recovered when the last of its expectations has.
+        recovered_rounds = [
             end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
-        ]:
+        ]
+        for end in recovered_rounds:
             recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
             timings.recoveries.append((end, max(end, recovered_at - origin)))
         timings.elections.extend(
@@ -134,7 +138,10 @@ class _Elections:
         self._leader = ""
 
     def feed(self, t: float, leaders: set[str]) -> list[float]:
-        """Process the nodes that claim to lead, and return the duration of an election that just ended."""
+        """Process the nodes that claim to lead at ``t``; return [duration] if an election ended, else [].
+
+        An election counts only if the latest fault hit the old leader, is still active and overlaps no other.
+        """
         new_leaders = leaders - {self._leader}
         if len(new_leaders) != 1:
             return []

@@ -39,11 +39,8 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
 
 def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> dict[str, Any]:
     """Convert a finding from ``search.json`` to the fields that the HTML report shows."""
-    name, reproductions, reruns = (
-        Path(finding["file"]).name,
-        finding["confirmed"]["broke"],
-        finding["confirmed"]["tried"],
-    )
+    name = Path(finding["file"]).name
+    reproductions, reruns = finding["confirmed"]["broke"], finding["confirmed"]["tried"]
     status = (
         f"Reproduced in {reproductions} of {reruns} reruns." if reruns else "Not yet shrunk or confirmed."
     )

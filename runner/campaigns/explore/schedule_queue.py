@@ -46,13 +46,13 @@ class Budget:
     now: Callable[[], float]
 
     def left(self, used: int, scale: int = 1) -> float:
-        """Estimate how many more schedules fit, if their durations are multiplied by ``scale``."""
+        """Estimate how many more schedules fit after ``used``, if durations are multiplied by ``scale``."""
         left_s = math.inf if self.seconds is None else self.seconds - self.now()
         by_time = left_s / (TYPICAL_SCHEDULE_S * scale)
         return min(by_time, math.inf if self.schedules is None else self.schedules - used)
 
     def spent(self, used: int) -> float:
-        """Return the fraction that is used up."""
+        """Return the spent fraction of the budget: of the schedules or of the time, whichever is larger."""
         return max(used / (self.schedules or math.inf), self.now() / (self.seconds or math.inf))
 
 
@@ -125,7 +125,7 @@ class ScheduleQueue:
         return plan_timeline(self._scenario, timeline, self._seed)
 
     def _random_subset(self) -> set[int]:
-        """Choose the default templates that a trial leaves out."""
+        """Choose the templates that a trial leaves out: random kinds of fault, and usually the rare ones."""
         kinds = list(map(kind_of, self._space.templates))
         unused = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
         rare = self.rare if self._rng.random() > REPEAT_PROBABILITY else set()
@@ -149,7 +149,9 @@ class ScheduleQueue:
         unavailable, rejection = self.excluded | self._postponed(), "no fault is available"
         unavailable |= hazardous_defaults(self._space, HAZARDS_FROM) if has_final else set()
         template_count = len(self._space.templates)
-        for attempt in range(MAX_GENERATION_ATTEMPTS if len(unavailable) < template_count else 0):
+        attempts = MAX_GENERATION_ATTEMPTS if len(unavailable) < template_count else 0
+        for attempt in range(attempts):
+            # Prefer to start with a template that has not started a schedule yet.
             untried = sorted(self._untried - unavailable)
             first_template = (
                 self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
@@ -212,6 +214,8 @@ class ScheduleQueue:
         if key in self._seen:
             return "it is a duplicate"
         self._seen.add(key)
+        # Lasting effects: a membership change that is not undone, a hazard such as a wipe, or a fault that
+        # may be permanent (``stays``), schedules itself (``timed``) or starts nodes.
         if any(change.reversal is None for change in changes):
             self._final.add(schedule)
         if hazards(map(self._space.written, schedule)) or any(

@@ -79,7 +79,8 @@ class Search(TrialRunner):
     def run(self, *, most: int | None, within_s: float | None, rehearsals: int = 0) -> Counterexample | None:
         """Return a schedule that breaks the network, or None. Raises Interrupted and SearchError.
 
-        If the network can be simulated, up to ``rehearsals`` schedules are simulated first.
+        The budget is ``most`` schedules or ``within_s`` seconds. If the network can be simulated, up to
+        ``rehearsals`` schedules are simulated first.
         """
         if not any(e.phase == "after" for e in self.scenario.expect):
             raise SearchError(
@@ -94,11 +95,11 @@ class Search(TrialRunner):
             while self.keep_going or not any(map(self._ends_search, self.findings)):
                 trials_before = self.trials
                 failure = self._next_failure(simulated_failures, queue)
-                if failure and not failure.failed:
+                if failure and not failure.failed:  # not a violation, because a fault was unverified
                     failure = self._retry_with_verified_faults(failure)
                 if failure:
                     self._investigate(failure, queue)
-                elif self.trials == trials_before:
+                elif self.trials == trials_before:  # the budget or the search space is exhausted
                     break
         self._save()
         return next(iter(self.findings), None)
@@ -132,7 +133,8 @@ class Search(TrialRunner):
 
     def _ends_search(self, finding: Counterexample) -> bool:
         """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
-        return bool(finding.broke) and not (finding.hazards and self.space.defaults)
+        is_reproduced = bool(finding.broke)
+        return is_reproduced and not (finding.hazards and self.space.defaults)
 
     def _next_failure(
         self, simulated_failures: Iterator[Schedule | None], queue: ScheduleQueue
@@ -227,7 +229,10 @@ class Search(TrialRunner):
         ]
 
     def _rerun_if_a_node_lagged(self, trial: Trial) -> None:
-        """Queue a trial that ends, and so reads the writes back, where this one left a node behind."""
+        """If a node had not caught up after one of a trial's rounds, queue a rerun that ends with that round.
+
+        Writes are read back only at the end of a trial, by when a later round may have repaired the node.
+        """
         reads_back = any(workload.find for workload in self.scenario.workload)
         if trial.failed or not (reads_back and trial.faults and trial.result.run):
             return
@@ -248,9 +253,10 @@ class Search(TrialRunner):
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
         self._failures[failure.ran] = failure
-        counterexample = self._finding(failure.ran, 0, 0, self._clock.now())
+        counterexample = self._finding(failure.ran, broke=0, tried=0, after_s=self._clock.now())
         earlier_findings = self.findings
         self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
+        # Skip a duplicate, unless the earlier finding was rerun (``tried``) and never reproduced (``broke``).
         if any(
             (finding.broke or not finding.tried) and self._is_duplicate(finding, counterexample)
             for finding in earlier_findings
@@ -306,6 +312,7 @@ class Search(TrialRunner):
         self._must_not_recover = failure.recovered is False
         original = failure.ran
         rounds = [in_rounds([steps]) for steps in rounds_of(original)]
+        # First try one round alone: the one in which a write was lost (``failure.suspect``), or the last.
         suspects = [] if self._must_not_recover else rounds
         suspect = next(
             (steps for steps in suspects if failure.suspect in map(self.space.name, steps)), rounds[-1]
@@ -332,7 +339,10 @@ class Search(TrialRunner):
         return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
 
     def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
-        """Return the first schedule that breaks the network, and stop the other trials."""
+        """Run schedules until one breaks the network; return the rounds that it reached, or None.
+
+        Results are cached in ``_outcomes``, which also counts towards ``MAX_SHRINKING_TRIALS``.
+        """
         by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
         if cached_failure := next(filter(None, map(self._outcomes.get, by_timeline)), None):
             return cached_failure
@@ -344,6 +354,7 @@ class Search(TrialRunner):
         within_budget = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
         with closing(self._run_schedules(within_budget)) as trials:
             for trial in trials:
+                # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
                 failed = trial.failed and not (self._must_not_recover and trial.recovered)
                 self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
                 if failed:
@@ -388,7 +399,7 @@ class Search(TrialRunner):
         duplicate = next(
             (finding for finding in earlier if self._is_duplicate(finding, counterexample)), None
         )
-        if duplicate:
+        if duplicate:  # keep the one that was reproduced more often (``broke``)
             counterexample = replace(
                 counterexample if counterexample.broke > duplicate.broke else duplicate,
                 duplicates=duplicate.duplicates + 1,
@@ -422,7 +433,7 @@ class Search(TrialRunner):
     def _simulated_failures(self, limit: int) -> Iterator[Schedule | None]:
         """Yield shrunk schedules that break the simulation, as candidates for live trials.
 
-        Yield None after every other simulation, so that the caller can attend to running trials.
+        Yield None after a simulation without a new failure, so that the caller can attend to its trials.
         """
         rng, yielded, spent_s = random.Random(self.seed), set[Schedule](), 0.0
         postponed = hazardous_defaults(self.space, HAZARDS_FROM)

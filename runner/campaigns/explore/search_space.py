@@ -58,7 +58,8 @@ class GeneratedStep:
     """The tag of a long outage in progress, whose targets this step does not hit."""
 
     def may_share_target(self, other: GeneratedStep) -> bool:
-        """Return whether only the run decides if both steps hit one node, because one is aimed at a role."""
+        """Return whether two steps may hit the same node, which is unknown until a role is resolved."""
+        # Nothing is unknown for the same step, or if a step shares or spares the other step's target.
         is_settled = other.tag in (self.tag, self.same_as, self.spares) or self.tag == other.same_as
         return bool(self.role or other.role) and not is_settled
 
@@ -97,13 +98,14 @@ class SearchSpace:
         # Every schedule costs one recovery, so long schedules test more in the same time.
         (size,) = rng.choices(sizes, [n**4 for n in sizes])
         steps: list[GeneratedStep] = []
-        for tag in rng.sample(range(1, 10_000), 1 if first in outages or not usable else size):
+        step_count = 1 if first in outages or not usable else size
+        for tag in rng.sample(range(1, 10_000), step_count):
             if not steps and first is not None:
                 steps.append(self._opening(first, tag, rng))
                 continue
             if not steps and outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
                 template = rng.choice(outages)
-                step = GeneratedStep(template, self._picks(self.templates[template], rng), 0, tag)
+                step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
                 steps.append(self._aim(step, steps, rng, is_last=False, same=False))
                 continue
             is_last = len(steps) == size - 1
@@ -126,7 +128,7 @@ class SearchSpace:
         If it can target the leader, it does so with the first option of each choice, because random
         durations are mostly short.
         """
-        step = GeneratedStep(template, self._picks(self.templates[template], rng), 0, tag)
+        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
         aimed = replace(step, picks=(0,) * len(step.picks), role="leader")
         return aimed if self.election_s is not None and self._picks_any_node(aimed) else step
 
@@ -142,6 +144,7 @@ class SearchSpace:
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
         """Return a time during the previous fault, or just after its heal or restart."""
         duration_s = self._end_s(previous) - previous.at_s
+        # An overlapping step starts within the first 70% of the previous one. An outage is always overlapped.
         if previous.template in self.outages:
             return round(previous.at_s + rng.uniform(0.05, 0.7) * duration_s, 1)
         if not duration_s or rng.random() < AFTER_HEAL_PROBABILITY:
@@ -157,12 +160,17 @@ class SearchSpace:
         is_last: bool,
         same: bool,
     ) -> GeneratedStep:
-        """Direct a step with one arbitrary target at a previous victim (always if ``same``), or at a role."""
+        """Refine the target of a step that picks one arbitrary node; return any other step unchanged.
+
+        The step may get the previous step's victim (preferred if ``same``) or a role, such as the leader.
+        Otherwise it only avoids the targets of an outage in progress (``spares``).
+        """
         if not self._picks_any_node(step):
             return step
         active = [other for other in earlier if self._end_s(other) >= step.at_s]
         outage = next((other for other in active if other.template in self.outages), None)
         step = replace(step, spares=outage.tag if outage else 0)
+        # While a fault of the same kind is active, the target stays arbitrary.
         if any(self.kind(other) == self.kind(step) for other in active):
             return step
         victim = self._victim_of(earlier[-1]) if earlier and earlier[-1] is not outage else {}
@@ -175,7 +183,11 @@ class SearchSpace:
         return replace(step, role=role, spares=0) if role else step
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
-        """Replace the first step's only victim by the leader, which it may have been when it failed."""
+        """Aim the first step, and the steps with the same single victim, at the leader instead of that node.
+
+        The victim may have been the leader in the failed trial. Return the schedule unchanged if the nodes
+        report no leader (``election_s`` is None), or if the first step did not pick one node at random.
+        """
         first = schedule[0]
         if (
             self.election_s is None
@@ -222,9 +234,11 @@ class SearchSpace:
         return step.at_s + self.duration_s(step)
 
     def _scaled(self, fields: Mapping[str, Any], scale: int) -> dict[str, Any]:
-        """Multiply the durations of a step, or of its ``flap``."""
+        """Return the fields of a step, or of its ``flap``, with their durations multiplied by ``scale``."""
         scaled = dict(fields)
-        for key, value in fields.items() if scale > 1 else ():
+        if scale <= 1:
+            return scaled
+        for key, value in fields.items():
             if key in ("for", "every") and (seconds := self._seconds(value)):
                 scaled[key] = f"{seconds * scale:g}s"
             elif key == "flap" and isinstance(value, Mapping):
@@ -249,6 +263,8 @@ class SearchSpace:
         for number, steps in enumerate(rounds_of(schedule)):
             first = steps[0]
             for step in steps:
+                # A start is absolute by default. It is relative to a heal that the step follows, or to the
+                # round's first step if that waits for a recovery (in later rounds) or for a leader.
                 start: dict[str, Any] = {"at": f"{step.at_s * step.scale + AGE_S * step.aged:g}s"}
                 if after_heal := self._after_heal(step, steps):
                     start = {"at": after_heal}
@@ -264,6 +280,7 @@ class SearchSpace:
         """Return a step's start relative to a heal just before it, or "" if there is none."""
         for other in reversed(steps):
             delay_s = round(step.at_s - self._end_s(other), 3)
+            # Only a step with just a duration and a fault ends exactly at ``_end_s``.
             is_plain = self.written(other).keys() == {"for", self.kind(other)}
             if other.tag and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
                 return f"end of {self.name(other)} + {delay_s * step.scale:g}s"
@@ -354,6 +371,7 @@ def choices_in(value: Any) -> Iterator[Sequence[Any]]:
 
 
 def _apply_choices(value: Any, picks: Iterator[int]) -> Any:
+    """Replace each ``{any: [...]}`` in a template by the option at the next index from ``picks``."""
     if _is_choice(value):
         return value[ANY][next(picks)]
     if isinstance(value, Mapping):

@@ -25,15 +25,18 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
     ``jobs`` is the number of variants that ``breaks`` can run at once.
     """
     schedule = _fewer_rounds(schedule, breaks)
+    # If the failure needs several rounds, only try to remove single steps, and only from a few rounds.
     if len(rounds_of(schedule)) > 1:
         is_affordable = len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS
-        removals = [partial(_without, tag=step.tag) for step in schedule if is_affordable]
+        removals = [partial(_without, tag=step.tag) for step in schedule] if is_affordable else []
         return _apply(removals, schedule, breaks, jobs)
+    # Find the smallest subset of the steps that fails.
     for size in range(1, len(schedule)):
         failing = breaks(list(combinations(schedule, size)))
         if failing is not None:
             schedule = failing
             break
+    # Set all choices to their first, simplest option: at once or, if that does not fail, one at a time.
     simplest = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
     failing = breaks([simplest]) if simplest != schedule else None
     if failing is not None:
@@ -48,9 +51,8 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     """Find the failing rounds. The last is the likeliest, but a lost write may be noticed much later."""
     while len(rounds := rounds_of(schedule)) > 1:
         half = len(rounds) // 2
-        last_without_roles = tuple(
-            replace(step, role="") for step in rounds[-1]
-        )  # the node may matter, not its role
+        # The failure may depend on the node that was hit, and not on its role.
+        last_without_roles = tuple(replace(step, role="") for step in rounds[-1])
         candidates = (rounds[-1:], [last_without_roles], rounds[-2:], rounds[half:], rounds[:half])
         failing = breaks([in_rounds(candidate) for candidate in candidates if len(candidate) < len(rounds)])
         if failing is None:
@@ -61,6 +63,7 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
 
 def _apply(edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
     """Keep each edit after which the schedule still fails. Try ``jobs`` edits at a time."""
+    # Drop the edits that would empty the schedule, or that no longer change it.
     while edits := [edit for edit in edits if edit(schedule) not in ((), schedule)]:
         schedule = breaks([edit(schedule) for edit in edits[:jobs]]) or schedule
         # The edits beside a successful one may have been cancelled, so they are tried again.

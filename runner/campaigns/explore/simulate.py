@@ -69,6 +69,7 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
             clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
             simulation.clock(name, partial(_clock_offset, clock, begins_s))
         previous_state = state
+    # After the last change, the network must stay healthy for ``HEALTHY_S`` before the deadline.
     deadline = simulation.t + RECOVERY_TIMEOUT_S
     while simulation.t + HEALTHY_S <= deadline and not observer.has_safety_violation():
         if observer.stays_healthy():
@@ -113,7 +114,8 @@ def _apply_node_status(
         if current == "down":
             wipe = bool(now[node].get("wipe"))
             simulation.kill(name, wipe=wipe)
-            wiped += [name] * wipe
+            if wipe:
+                wiped.append(name)
     return wiped
 
 
@@ -165,6 +167,7 @@ class _Observer:
                 if node_facts
             }
             regressed = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
+            # A finalized block counts as lost once a node is below its highest in two samples in a row.
             self._has_lost = self._has_lost or bool(regressed & self._below)
             self._below = regressed
             self._highest.update({name: height for name, height in heights.items() if name not in regressed})

@@ -60,6 +60,7 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
         for outcome in ("held", "violated", "inconclusive")
     }
     reasons = Counter("".join(result.reasons[:1]) for result in results if not result.counts)
+    # An inconclusive trial that ran to its end counts like a held one if it survived most of its faults.
     complete = (result for result in results if not result.counts and result.ended in ("plan", "decided"))
     survived = sum(
         survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative) for result in complete

@@ -110,17 +110,16 @@ class Trial:
 
     @property
     def suspect(self) -> str:
-        """The last step that began before the first lost write was acknowledged, or ""."""
+        """The last fault that began before, or just after, the first lost write was acknowledged, or ""."""
+        # A workload's ``astray`` has its first lost writes or, without any, its first duplicated ones.
         loads = self.verdict.workload.values() if self.verdict else ()
         first_lost_s = min(
             (write.acknowledged_s for load in loads for write in load.astray), default=-math.inf
         )
         earlier_faults = _started_faults(self.verdict, first_lost_s + UNREPLICATED_S)
-        return (
-            max(earlier_faults, key=lambda fault: fault.intervals[0].started_s or 0.0).name
-            if earlier_faults
-            else ""
-        )
+        if not earlier_faults:
+            return ""
+        return max(earlier_faults, key=lambda fault: fault.intervals[0].started_s or 0.0).name
 
 
 @dataclass
@@ -164,12 +163,16 @@ class TrialRunner:
                 if pool.processes.stopped:  # a signal came while the last result was examined
                     self._end(pool)
                 pool.cancel("cancelled")
+                # A fault left behind or a signal matters more than this exception: ``_end`` reports it.
                 if not (pool.left_fault or pool.processes.is_signalled):
                     raise
             self._end(pool)
 
     def _feed(self, schedules: Iterator[Schedule | None], pool: TrialPool) -> Iterator[Trial]:
-        """Offer schedules to the pool until it stops. A None input means that none is ready yet."""
+        """Offer schedules to the pool, and yield each finished trial, until all have run or the pool stops.
+
+        A None among ``schedules`` means that no schedule is ready yet.
+        """
         network = "existing" if self.reset or shared_network(self.scenario.network) else ""
         schedule: Schedule | None = None
         has_more = True
@@ -181,7 +184,10 @@ class TrialRunner:
                     has_more = False
                 trial = GateTrial("explore", self.trials + 1)
                 if schedule and pool.offer(trial, self._request(trial.number, schedule), network):
-                    self.trials, self._running[trial], schedule = trial.number, schedule, None
+                    self.trials = trial.number
+                    self._running[trial] = schedule
+                    schedule = None
+            # Block only if no further trial can start now, and there is something to wait for.
             is_idle = not (has_more and pool.has_room(network)) and (has_more or pool.is_busy)
             for ended in pool.wait(POLL_INTERVAL_S if is_idle else 0):
                 if not (pool.failure or pool.processes.stopped):
@@ -214,17 +220,20 @@ class TrialRunner:
         return TrialRequest(str(file), str(self.folder / TRIALS), options)
 
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
-        """Take a result into the search. Raises SearchError if the search cannot continue after it."""
+        """Build the ``Trial`` of a finished schedule, with the rounds that it reached and their victims.
+
+        Raises SearchError if the inputs have changed, or if the network has never been able to start.
+        """
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
-        if result.counts:
+        if result.counts:  # conclusive
             if self._inputs and (changed := conflicts(self._inputs, result.identity)):
                 raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
             if not (self._inputs and self._inputs.programs):
                 self._inputs = result.identity
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:
             if unsupported := self._unsupported(schedule, ended.unsupported):
-                return Trial(schedule, (), result, unsupported=unsupported)
+                return Trial(schedule, ran=(), result=result, unsupported=unsupported)
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}

@@ -41,11 +41,12 @@ def error_lines(run: Path) -> dict[str, list[str]]:
                 warnings.clear()
             elif _WARNING.search(line):
                 warnings.append(line)
-        if fatal_lines or last_errors or warnings:
-            group = (
-                nodes_with_fatal if fatal_lines else nodes_with_errors if last_errors else nodes_with_warnings
-            )
-            group[node] = fatal_lines or [*last_errors, *warnings]
+        if fatal_lines:
+            nodes_with_fatal[node] = fatal_lines
+        elif last_errors:
+            nodes_with_errors[node] = [*last_errors, *warnings]
+        elif warnings:
+            nodes_with_warnings[node] = list(warnings)
     by_severity = nodes_with_fatal | nodes_with_errors | nodes_with_warnings
     return {node: by_severity[node] for node in _crashed(run) if node in by_severity} | by_severity
 

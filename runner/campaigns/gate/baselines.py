@@ -36,6 +36,7 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
 
     Raises GateFolderError if a later one is unreadable: skipping it could leave ``slower`` unapplied.
     """
+    # Folders are named DATE-TIME-NAME, with a number if that is taken. This identifies an unreadable gate.
     folder_pattern = re.compile(rf"\d+-\d+-{re.escape(folder_name(name).split('-', 2)[2])}(-\d+)?")
     for path in sorted(filter(state.is_gate, out.glob("*/")), key=_natural_sort_key, reverse=True):
         if but is not None and path.samefile(but):
@@ -56,6 +57,7 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
 
 
 def _natural_sort_key(path: Path) -> str:
+    """Return a folder's name with its numbers zero-padded, so that ``-10`` sorts after ``-9``."""
     return re.sub(r"\d+", lambda number: number[0].zfill(12), path.name)
 
 
@@ -65,11 +67,12 @@ def read(path: Path) -> Baseline:
     if any((path / folder.TRIALS).glob("*/")):
         gate_state = state.load(path)
         tallies = {tally.series.name: tally for tally in gate_state.decision.tallies}
+        invalid = gate_state.decision.invalid  # why its trials cannot be pooled, or ""
         return Baseline(
-            _name(path, gate_state.decision.answer),
-            {name: tally.recoveries for name, tally in tallies.items()},
-            {name: tally.identity for name, tally in tallies.items()},
-            gate_state.decision.invalid and f"the baseline is unusable: {gate_state.decision.invalid}",
+            name=_name(path, gate_state.decision.answer),
+            recoveries={name: tally.recoveries for name, tally in tallies.items()},
+            identities={name: tally.identity for name, tally in tallies.items()},
+            problem=invalid and f"the baseline is unusable: {invalid}",
         )
     stored = folder.read(path)
     names = [series.name for series in stored.gate.series]
@@ -94,7 +97,10 @@ def check_configured_baseline(gate: Gate) -> list[str]:
     """Return warnings about the baseline that a gate file names; ``last`` is looked up in ``runs``."""
     try:
         path = locate(gate.baseline, gate, Path("runs"))
-        return [] if gate.baseline and not path else warnings(gate, read(path) if path else None)
+        if gate.baseline and not path:
+            return []  # ``last`` has found no earlier launch here, which is not a mistake in the file
+        baseline = read(path) if path else None
+        return warnings(gate, baseline)
     except GateFolderError as error:
         return [f"baseline {error}"]
 

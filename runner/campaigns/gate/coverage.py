@@ -14,14 +14,14 @@ from runner.reports.blind_spots import not_checked
 from runner.reports.formatting import count
 
 
-def _held(results: Iterable[Result]) -> list[Result]:
+def _held_with_faults(results: Iterable[Result]) -> list[Result]:
     """Return the held trials that had faults. Only those have blind spots that matter."""
     return [result for result in results if result.held and not result.trial.undisturbed]
 
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that every held trial of every series would have caught a defect, at any node and time."""
-    rule, held_results = Rule(f"covers {defect}"), _held(results)
+    rule, held_results = Rule(f"covers {defect}"), _held_with_faults(results)
     spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
         series_spots = [spot for spot in spots if spot["scenario"] == name]
@@ -42,7 +42,7 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
 def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
     """Return each scenario's blind spots as plain data, merged over its held trials."""
     merged: dict[tuple[str, str, str], dict[str, Any]] = {}
-    for result in _held(results):
+    for result in _held_with_faults(results):
         for spot in result.blind_spots or ():
             entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
             merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
@@ -60,7 +60,9 @@ def to_json(results: Sequence[Result]) -> dict[str, Any]:
     return {
         "blind_spots": blind_spots(results),
         "not_analysed": [
-            *dict.fromkeys(result.trial.series for result in _held(results) if result.blind_spots is None)
+            *dict.fromkeys(
+                result.trial.series for result in _held_with_faults(results) if result.blind_spots is None
+            )
         ],
         "incidents": [
             {"trial": str(result.trial), **asdict(incident), "nodes": list(incident.nodes)}

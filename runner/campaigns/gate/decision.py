@@ -64,7 +64,12 @@ def decide(
     answer, reasons = _conclude(gate, tallies, checked_rules)
     unique_reasons = tuple(dict.fromkeys(reasons))
     return Decision(
-        answer, unique_reasons, tallies, answer != "cannot tell", checked_rules, tuple(interrupted)
+        answer,
+        unique_reasons,
+        tallies,
+        is_settled=answer != "cannot tell",
+        rules=checked_rules,
+        interrupted=tuple(interrupted),
     )
 
 
@@ -76,13 +81,10 @@ def _conclude(
     if "failed" in statuses:
         return "do not launch", [text for rule in checked_rules for text in rule.failures]
     if "not evaluated" in statuses:
-        return "cannot tell", [text for rule in checked_rules for text in rule.gaps] or [
-            "no conclusive trial"
-        ]
-    held, conclusive = (
-        sum(tally.held for tally in tallies),
-        sum(tally.held + tally.violated for tally in tallies),
-    )
+        gaps = [text for rule in checked_rules for text in rule.gaps]
+        return "cannot tell", gaps or ["no conclusive trial"]
+    held = sum(tally.held for tally in tallies)
+    conclusive = sum(tally.held + tally.violated for tally in tallies)
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
     return "launch", [f"{held} of {conclusive} trials held{never_clause}", *caveats]

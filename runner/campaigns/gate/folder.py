@@ -78,7 +78,7 @@ def create_folder(out: Path, name: str) -> Path:
     """Make a campaign's folder, ``OUT/<time>-<name>``. Raises GateFolderError."""
     try:
         path = RunDirectory.create(out, name, moment=time.localtime()).path
-        (path / "logs").rmdir()
+        (path / "logs").rmdir()  # only a run's folder needs it
         (path / TRIALS).mkdir()
     except (DirectoryError, OSError) as error:
         raise GateFolderError(str(error)) from None
@@ -148,8 +148,8 @@ def to_json(
 
 def undecided_json(file: str, reasons: Sequence[str]) -> dict[str, Any]:
     """Return a *cannot tell* document for a gate that is invalid or could not start."""
-    undecided = Decision("cannot tell", tuple(reasons), (), False)
-    return to_json(Gate("", (), file=file), undecided, (), is_over=False)
+    undecided = Decision("cannot tell", tuple(reasons), tallies=(), is_settled=False)
+    return to_json(Gate(name="", series=(), file=file), undecided, results=(), is_over=False)
 
 
 def _rules_to_json(rules: Rules) -> dict[str, Any]:
@@ -190,6 +190,7 @@ def _series_to_json(series: Series) -> dict[str, Any]:
 
 
 def _tally_to_json(tally: Tally) -> dict[str, Any]:
+    """Serialize a series' results. ``holds`` is the confidence interval of the fraction that holds."""
     return {
         **_series_to_json(tally.series),
         "held": tally.held,
@@ -206,7 +207,10 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
 
 
 def _recovery_to_json(name: str, tally: Tally) -> dict[str, Any]:
-    """Return an expectation's recovery statistics; None means a missed deadline."""
+    """Return an expectation's recovery statistics; a time of None means a missed deadline.
+
+    The ``before`` keys describe the baseline, and ``chance`` is the p-value of the comparison with it.
+    """
     times, comparison = tally.recoveries[name], tally.comparisons.get(name)
     entry = {
         "trials": len(times),
@@ -246,20 +250,20 @@ def read(path: Path) -> StoredGate:
     """Read a ``gate.json``, given the file or its folder. Raises GateFolderError."""
     with open_json(path / FILE if path.is_dir() else path) as data:
         return StoredGate(
-            gate_of(data),
-            str(data["answer"]),
-            bool(data["over"]),
-            tuple(map(records.from_json, data["trials"])),
-            any(
+            gate=gate_of(data),
+            answer=str(data["answer"]),
+            is_over=bool(data["over"]),
+            results=tuple(map(records.from_json, data["trials"])),
+            slower=any(
                 recovery.get("slower")
                 for series in data["series"]
                 for recovery in series["recoveries"].values()
             ),
-            {
+            identities={
                 series["name"]: Identity.from_json(series["inputs"])
                 for series in data["series"]
                 if "inputs" in series
             },
-            str(data.get("ended_by", "")),
-            str(data.get("invalid", "")),
+            ended_by=str(data.get("ended_by", "")),
+            invalid=str(data.get("invalid", "")),
         )

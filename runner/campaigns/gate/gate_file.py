@@ -154,7 +154,9 @@ class SeriesFields(Values):
 
 def _parse_command(value: Any) -> Any:
     """Convert a command to an argument list; a plain string must be a single word."""
-    if isinstance(value, str) and (words := value.split())[1:]:
+    words = value.split() if isinstance(value, str) else []
+    if len(words) > 1:
+        # A command with shell metacharacters needs a shell.
         suggestion = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
         raise problem(
             "command",
@@ -287,7 +289,14 @@ def read_gate(
         folder=str(path.parent.absolute()),
     )
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
-    return LoadedGate(gate, (), gate_warnings, reader.scenarios, _reset_problems(gate, report), notes)
+    return LoadedGate(
+        gate,
+        problems=(),
+        warnings=gate_warnings,
+        scenarios=reader.scenarios,
+        missing=_reset_problems(gate, report),
+        notes=notes,
+    )
 
 
 def _absolute_path(folder: Path, name: str) -> str:
@@ -358,7 +367,7 @@ class _Reader:
         return expanded
 
     def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
-        """Load the scenario of a ``scenarios`` entry and build its series. On errors, report them."""
+        """Return the scenario and series of a ``scenarios`` entry, or report its errors and return None."""
         file = _absolute_path(self._folder, item.file)
         raw_scenario = _raw_scenario(file)
         # Precedence: ``--network``, the entry's network, the scenario's own, then the gate's default.
@@ -414,7 +423,7 @@ class _Reader:
         return scenario, series
 
     def _format_argument(self, value: Any, loc: Loc) -> str:
-        """Format a value as a command-line argument."""
+        """Format a value as a command-line argument. A scalar keeps its source text (``words``), if known."""
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)
         return self._document.words.get(loc) or format_scalar(value)
@@ -446,6 +455,7 @@ def shared_network(network: Network) -> str:
     """Return an identifier of an existing network, or "" if each trial starts its own."""
     if driver_keys(network.driver).starts_nodes or is_isolated(network):
         return ""
+    # ``place`` holds the driver's settings. Those of the agent do not identify the network.
     return " ".join([network.driver, *(f"{k}={v}" for k, v in sorted(network.place.items()) if k != "agent")])
 
 

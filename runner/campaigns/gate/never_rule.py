@@ -77,7 +77,9 @@ def examine(
     try:
         results = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
     except (OSError, ValueError, JournalError):
-        return (), () if is_trusted_legacy_pass else tuple(never)
+        # The run cannot be examined, so no violation is known, and only a legacy pass stays confirmed.
+        unconfirmed = () if is_trusted_legacy_pass else tuple(never)
+        return (), unconfirmed
     violated = {name for name, result in results if result == "violated"}
     unchecked = {name for name, result in results if result != "held" or not complete} - violated
     return tuple(sorted(violated)), () if is_trusted_legacy_pass else tuple(sorted(unchecked))
@@ -98,14 +100,18 @@ def stored_scenario(text: bytes, *, allow_exec: bool = False) -> Scenario:
 def _results(
     scenario: Scenario, run: RunDirectory, verdict: Verdict, never: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield each predicate with its results. Members of a list that did not hold are judged separately."""
+    """Yield (predicate name, result) for the checks of the ``never`` predicates in a trial.
+
+    If an expectation with several members did not hold, its members are judged again separately.
+    """
     # Invariants that the scenario checks only in a window are judged again over the whole trial.
     widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
     separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
     expectation_names = {e.name for e in scenario.expect}
     # If the trial held, so did all its expectations, and only the widened invariants need judging.
-    for expectation in () if verdict.verdict == "held" else scenario.expect:
-        if verdict.undisturbed and expectation.phase == "during":
+    to_examine = () if verdict.verdict == "held" else scenario.expect
+    for expectation in to_examine:
+        if verdict.undisturbed and expectation.phase == "during":  # a control trial has no faults
             continue
         stored_results = _expectation_results(verdict, expectation.name, expectation_names)
         members = _members(expectation.that)
@@ -118,7 +124,7 @@ def _results(
                     separate.append(replace(expectation, name=f"{name} {len(separate)}", that=member))
     if separate:
         new_verdict = judge(replace(scenario, expect=(*scenario.expect, *separate)), Reader(run.journal))
-        for extra in separate:
+        for extra in separate:  # each is named "PREDICATE NUMBER"
             yield from (
                 (extra.name.split()[0], result)
                 for result in _expectation_results(new_verdict, extra.name, expectation_names)
@@ -126,7 +132,11 @@ def _results(
 
 
 def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[str]:
-    """Return the results of an expectation; each occurrence of a repeated step is ``NAME (STEP)``."""
+    """Return the results of the expectation ``name``, or {"unknown"} if the verdict has none.
+
+    For a repeated step, the verdict has a ``NAME (STEP)`` per occurrence. ``names`` lists the scenario's own
+    expectations, so that one with such a name is not mistaken for an occurrence.
+    """
     return {
         expectation.verdict
         for expectation in verdict.expectations

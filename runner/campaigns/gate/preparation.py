@@ -49,12 +49,14 @@ def choose_baseline(
         if named.lower() == baselines.NONE:
             raise SetupError(f"--baseline {named}: this gate began with a baseline; start a new gate")
         if named.lower() in ("", LAST):
+            # ``regressed`` is set only for an old gate without a copy of its baseline, which is read again.
             if stored.baseline.regressed is None:
                 return replace(gate, baseline=stored.gate.baseline), stored.baseline
             named = stored.gate.baseline
     named = named or ("" if stored else gate.baseline)
     try:
-        path = baselines.locate(named, gate, own.absolute().parent if own else out, own)
+        gates_folder = own.absolute().parent if own else out
+        path = baselines.locate(named, gate, gates_folder, own)
         baseline = baselines.read(path) if path else None
     except GateFolderError as error:
         raise SetupError(str(error)) from error

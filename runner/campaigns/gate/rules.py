@@ -46,9 +46,8 @@ class Rule:
     @property
     def evidence(self) -> list[str]:
         """The statements that explain the status."""
-        return [*(self.failures or self.gaps or self.support), *self.notes, *self.caveats] or [
-            "no conclusive trial"
-        ]
+        decisive = self.failures or self.gaps or self.support
+        return [*decisive, *self.notes, *self.caveats] or ["no conclusive trial"]
 
 
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
@@ -57,11 +56,9 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     if brief_count := sum(result.held and result.ended == "decided" for result in results):
         rule.caveats.append(f"'brief' ended {count(brief_count, 'trial')} early: {BRIEF}")
     for tally in tallies:
-        name, conclusive, allowed = (
-            tally.series.name,
-            tally.held + tally.violated,
-            gate.rules.allowed_failures(tally.wanted),
-        )
+        name = tally.series.name
+        conclusive = tally.held + tally.violated
+        allowed = gate.rules.allowed_failures(tally.wanted)
         crashed = [
             result
             for result in results
@@ -73,7 +70,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             rule.gaps.append(
                 f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first_crash}"
             )
-        elif tally.passes is None:
+        elif tally.passes is None:  # the remaining trials can still decide either way
             rule.gaps.append(_describe_incomplete(tally))
         elif tally.passes:
             rule.support.append(
@@ -101,7 +98,10 @@ def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
 
 
 def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that no trial violated a predicate, and that every conclusive trial checked it to its end."""
+    """Check that no trial violated a predicate, and that every conclusive trial checked it to its end.
+
+    A result ``counts`` if it is conclusive, and ``broken`` lists the predicates that it violated.
+    """
     rule = Rule(f"never {name}", caveats=partly_checked(name, (tally.series for tally in tallies)))
     if violating_trials := [str(result.trial) for result in results if name in result.broken]:
         rule.failures.append(f"'{name}' must never be violated, and was in {short_list(violating_trials)}")
@@ -177,7 +177,7 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
     rule = Rule(
         SLOWER, notes=[f"baseline {baseline.name}, limit +{limit:.0%}, {TEST} at p < {SIGNIFICANCE_LEVEL}"]
     )
-    if baseline.regressed is not None:
+    if baseline.regressed is not None:  # an old gate stored only the outcome of the comparison
         text = "as recorded by an earlier version of Seatrial, which kept no copy of the baseline"
         (rule.failures if baseline.regressed else rule.support).append(text)
         return rule
@@ -249,6 +249,7 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         if changes := [name for name, file in (result.identity.files or {}).items() if file.replaced]:
             rule.gaps.append(f"{short_list(changes)} changed while {result.trial} ran")
     # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
+    # ``shares`` names a series' existing network, or is empty. Series that differ in it are not compared.
     distinct_tallies = {(tally.series.shares, tally.identity.contents()): tally for tally in tallies}
     for first, second in combinations(distinct_tallies.values(), 2):
         if first.series.shares == second.series.shares and (

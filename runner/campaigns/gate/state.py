@@ -64,6 +64,7 @@ def load(path: Path) -> GateState:
         with suppress(GateFolderError):
             cache = folder.read(path)
     else:
+        # A folder of an earlier version has only ``gate.json``, without the baseline's figures.
         cache = folder.read(path)
         gate = cache.gate
         baseline = Baseline(Path(gate.baseline).name, regressed=cache.slower) if gate.baseline else None
@@ -77,7 +78,8 @@ def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
     Raises DirectoryError.
     """
     data = {**folder.definition(gate), "compared_with": baseline and _baseline_json(baseline)}
-    text = previous = json.dumps(data, indent=2, allow_nan=False) + "\n"
+    text = json.dumps(data, indent=2, allow_nan=False) + "\n"
+    previous = text  # without a readable earlier definition, there is nothing to keep
     with suppress(OSError, ValueError):
         previous = (path / DEFINITION).read_text()
     if previous != text:

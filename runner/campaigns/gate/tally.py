@@ -57,28 +57,33 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
     baseline_times: Mapping[str, Sequence[float]] = {}
     if baseline and not incomparable(baseline, series.name, identity):
         baseline_times = baseline.recoveries[series.name]
+    passes: bool | None
+    if violated > allowed_failures:
+        passes = False
+    elif held >= series.times - allowed_failures:
+        passes = True
+    else:
+        passes = None  # the remaining trials can still decide either way
+    controls_held = sum(result.held for result in controls)
+    controls_violated = sum(result.counts and not result.held for result in controls)
     return Tally(
-        series,
-        held,
-        violated,
-        sum(not result.counts and not result.unhealthy for result in faulted),
-        sum(result.unhealthy for result in own),
-        series.times,
-        # ``passes``: None while the remaining trials can still decide either way.
-        False if violated > allowed_failures else True if held >= series.times - allowed_failures else None,
-        wilson_interval(held, held + violated),
-        (
-            sum(result.held for result in controls),
-            sum(result.counts and not result.held for result in controls),
-        ),
-        recoveries,
-        {
+        series=series,
+        held=held,
+        violated=violated,
+        inconclusive=sum(not result.counts and not result.unhealthy for result in faulted),
+        unhealthy=sum(result.unhealthy for result in own),
+        wanted=series.times,
+        passes=passes,
+        share=wilson_interval(held, held + violated),
+        undisturbed=(controls_held, controls_violated),
+        recoveries=recoveries,
+        comparisons={
             name: compare(times, baseline_times[name], slower=slower_limit, exact_s=resolution_s)
             for name, times in recoveries.items()
             if baseline_times.get(name)
         },
-        resolution_s,
-        identity,
+        exact_s=resolution_s,
+        identity=identity,
     )
 
 
@@ -102,6 +107,7 @@ def identity_of(results: Sequence[Result]) -> Identity:
         key=lambda identity: (bool(identity.programs), identity.files is not None),
         default=Identity(),
     )
+    # Files that any conclusive or started trial wrote are marked as outputs.
     return with_outputs(
         most_complete, [result.identity for result in results if result.counts or result.began]
     )

@@ -38,6 +38,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
             yield f"'never' predicate '{name}' is not checked by {', '.join(unchecked_series)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
+    # ``brief`` applies only to the series that check none of the ``never`` predicates.
     if gate.brief and any(set(gate.rules.never) <= set(series.ignores) for series in gate.series):
         yield f"with 'brief', {BRIEF}"
     if gate.brief and (

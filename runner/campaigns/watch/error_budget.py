@@ -13,7 +13,7 @@ from runner.plan.descriptions import format_time
 
 @dataclass(frozen=True)
 class ErrorBudget:
-    """A limit on ``violated`` trials or on unhealthy time (``unwell_s``) within ``window_s``."""
+    """A limit on ``violated`` trials or on unhealthy time (``unhealthy_s``) within ``window_s``."""
 
     window_s: float
     violated: int | None = None
@@ -51,10 +51,9 @@ def unhealthy_seconds(past: Sequence[HistoryEntry], since: datetime) -> float:
         if not entry.result.unhealthy or entry.ended <= since:
             continue
         until = entry.ended
-        if (
-            index + 1 < len(past)
-            and (past[index + 1].began - until).total_seconds() <= 2 * HEALTH_CHECK_INTERVAL_S
-        ):
-            until = past[index + 1].began
+        if index + 1 < len(past):
+            next_began = past[index + 1].began
+            if (next_began - until).total_seconds() <= 2 * HEALTH_CHECK_INTERVAL_S:
+                until = next_began
         total += (until - max(entry.began, since)).total_seconds()
     return total

@@ -40,7 +40,7 @@ def parse_seconds(text: str) -> float:
 
 
 def hours(text: str) -> tuple[int, int]:
-    """Parse ``22:00-06:00`` into minutes of the day."""
+    """Parse ``22:00-06:00`` into its start and end in minutes of the day; 24:00 is minute 1440."""
     match = re.fullmatch(r"(\d\d?):(\d\d) ?[-–] ?(\d\d?):(\d\d)", text)
     if match:
         start_hour, start_minute, end_hour, end_minute = map(int, match.groups())
@@ -50,7 +50,7 @@ def hours(text: str) -> tuple[int, int]:
             and max(start_hour * 60 + start_minute, end_hour * 60 + end_minute) <= 1440
         ):
             begins, ends = (start_hour * 60 + start_minute) % 1440, end_hour * 60 + end_minute
-            if begins != ends % 1440:
+            if begins != ends % 1440:  # equal times could mean no time or the whole day
                 return begins, ends
     raise ValueError(f"invalid hours '{text}': expected a range such as 22:00-06:00")
 
@@ -63,7 +63,7 @@ def days(text: str) -> frozenset[int]:
         if first not in DAYS or (dash and last not in DAYS):
             raise ValueError(f"invalid weekdays '{text}': expected a range (mon-fri) or a list (mon,wed,sat)")
         begins, ends = DAYS.index(first), DAYS.index(last if dash else first)
-        weekdays |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}
+        weekdays |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}  # fri-mon wraps around
     return frozenset(weekdays)
 
 

@@ -42,8 +42,11 @@ class Pace:
 
     def _earliest(self, past: Sequence[HistoryEntry], now: datetime) -> datetime:
         """Return when the pause between trials ends, or now if the clock was set back by more than that."""
-        pause = self._pause(past[-1]) if past else timedelta()
-        return max(now, past[-1].ended + pause) if past and past[-1].ended <= now + pause else now
+        if not past:
+            return now
+        last_end, pause = past[-1].ended, self._pause(past[-1])
+        was_clock_set_back = last_end > now + pause
+        return now if was_clock_set_back else max(now, last_end + pause)
 
     def _pause(self, last: HistoryEntry) -> timedelta:
         """Return the pause after a trial, with a jitter that its start time determines."""

@@ -84,7 +84,7 @@ def required_bytes(stored: Iterable[StoredRun]) -> float:
 
 
 def is_full(trials: Path, past: Collection[HistoryEntry]) -> bool:
-    """Return whether the disk lacks space for one more trial."""
+    """Return whether the disk that holds the folder ``trials`` lacks space for one more trial."""
     return shutil.disk_usage(trials).free < required_bytes(stored(trials, past))
 
 
@@ -116,9 +116,11 @@ def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retentio
 def drop(folder: Path, *, with_verdict: bool = False) -> None:
     """Delete everything in a run folder but the verdict, and the folder if it is then empty.
 
-    ``with_verdict`` is for failed health checks, which are numerous and already have a line in the history.
+    ``with_verdict`` deletes the verdict too. It is for failed health checks, which are numerous and already
+    have a line in the history.
     """
-    for path in folder.iterdir() if with_verdict else _droppable(folder):
+    paths: Iterable[Path] = folder.iterdir() if with_verdict else _droppable(folder)
+    for path in paths:
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path, ignore_errors=True)
         else:

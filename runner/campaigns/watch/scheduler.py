@@ -110,6 +110,7 @@ class WatchScheduler:
             trial = next_trial(list(self._series.values()), self._history.past)
             result = read_result(trial, folder, message=LOST)
             if result.counts or (run.has_journal and result.ended != "interrupt"):
+                # Estimate the trial's end from the modification time of what it wrote last.
                 last = next(path for path in (run.verdict, run.journal, folder) if path.exists())
                 ended = min(self._now(), datetime.fromtimestamp(last.stat().st_mtime, UTC))
                 self._note(f"{folder.name} was missing from the history, and is counted now")
@@ -118,6 +119,7 @@ class WatchScheduler:
     def _result(self, trial: GateTrial, ended: ProcessExit[Any], earlier_folders: Sequence[Path]) -> Result:
         """Read a trial's result, also if its process died before it named its folder."""
         result = result_of(trial, ended, self._history.trials)
+        # If the process named no folder, use the latest one that has appeared since it started.
         if not result.run and (
             new_folders := [path for path in self._history.unlisted() if path not in earlier_folders]
         ):
