@@ -68,7 +68,7 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
         return self.timeout_s
 
     def plan_headline(self, format_names: object) -> str:
-        """Name the function, program or request."""
+        """Return the step's headline for ``plan``, which names the function, program or request."""
         return f"activity {describe_activity(self.activity)}"
 
     def choose(self, pool: Pool) -> Chosen:

@@ -28,7 +28,7 @@ class _Finder:
         """Return a spec with an aliasing loader if the module moved or has renamed members, else None."""
         if name in MODULES:
             is_package = any(other.startswith(f"{name}.") for other in MODULES)
-            return ModuleSpec(name, _MovedLoader(name, ""), is_package=is_package)
+            return ModuleSpec(name, _MovedLoader(name, path=""), is_package=is_package)
         spec = PathFinder.find_spec(name, path) if name in NAMES or name in MEMBERS else None
         if spec is None or not isinstance(spec.loader, SourceFileLoader):
             return None
@@ -40,6 +40,7 @@ class _RenamedLoader(SourceFileLoader):
     """Loads a module that still exists, and adds the names that it used to have."""
 
     def exec_module(self, module: ModuleType) -> None:
+        """Execute the module, then add aliases for its renamed globals, attributes and parameters."""
         super().exec_module(module)
         if self.name in NAMES:
             _add_old_names(module, self.name)
@@ -79,6 +80,8 @@ def _add_old_names(module: ModuleType, old_path: str) -> None:
     fallback = vars(module).get("__getattr__")
 
     def resolve(name: str) -> object:
+        """Return the object that an old name refers to now. Raises AttributeError for an unknown name."""
+        # A current name has the form ``name``, or ``module:name`` if it has moved to another module.
         if name in current_names:
             module_path, _, current_name = current_names[name].rpartition(":")
             return getattr(import_module(module_path) if module_path else module, current_name)

@@ -211,6 +211,7 @@ def activity_timeout_s(activity: Mapping[str, Any]) -> float:
     if timeout_s := _number_or_zero(activity.get("timeout")):
         return timeout_s + pauses_s
     provider_timeout = activity.get("provider", {}).get("timeout")
+    # A list holds the connect and read timeouts, which add up.
     provider_timeout_s = sum(
         map(_number_or_zero, provider_timeout if isinstance(provider_timeout, list) else [provider_timeout])
     )
@@ -247,7 +248,9 @@ def local_paths(activity: Mapping[str, Any]) -> tuple[str, ...]:
     module, path = str(provider.get("module", "")).partition(".")[0], str(provider.get("path", ""))
     if provider.get("type") == "python":
         return (f"{module}.py", f"{module}/")
-    return (path,) if provider.get("type") == "process" and "/" in path and path[0] not in "/~" else ()
+    # A program name without a slash is looked up in PATH instead.
+    is_relative_path = "/" in path and path[0] not in "/~"
+    return (path,) if provider.get("type") == "process" and is_relative_path else ()
 
 
 def _format_argument(value: Any) -> str:

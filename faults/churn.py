@@ -39,12 +39,17 @@ class Rate:
     per: str = ""
 
     def count(self, size: int, lasting_s: float, quorum: float) -> int:
-        """Return the number of events for ``size`` nodes over ``lasting_s``, rounded half up."""
+        """Return the number of leaves or joins among ``size`` nodes in ``lasting_s``, rounded half up.
+
+        ``per`` is the rate's time unit. Without one, the amount is a single wave and the time is ignored.
+        """
         if not self.per:
             return amount_to_count(self.amount, size, quorum)
-        nodes_per_unit = Fraction(size, 100) if self.amount.kind == "percent" else Fraction(1)
-        nodes_times_seconds = Fraction(str(self.amount.value)) * nodes_per_unit * Fraction(str(lasting_s))
-        return math.floor(nodes_times_seconds / Fraction(str(CLOCK_UNITS[self.per])) + Fraction(1, 2))
+        # Exact fractions keep floating-point errors from changing the rounding.
+        scale_to_nodes = Fraction(size, 100) if self.amount.kind == "percent" else Fraction(1)
+        nodes_per_time_unit = Fraction(str(self.amount.value)) * scale_to_nodes
+        time_units = Fraction(str(lasting_s)) / Fraction(str(CLOCK_UNITS[self.per]))
+        return math.floor(nodes_per_time_unit * time_units + Fraction(1, 2))
 
     def __str__(self) -> str:
         return f"{self.amount}/{self.per}" if self.per else str(self.amount)
@@ -123,13 +128,16 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         ``draws`` holds each node's event times in seconds from the step's start, under ``leave`` and
         ``join``. Repeated events use ``leave 2``, ``join 2`` and so on.
         """
+        # Include the absent nodes (waiting or departed), because they can join.
         selected = select(self, replace(pool, absent=frozenset()))
+        # Schedule one node per participant. Its other clients get the same times at the end.
         clients = {names[0]: names for names in pool.participants.split(selected)}
         members = list(clients)
         left_nodes = pool.left or frozenset()
         waiting = [n for n in members if n in pool.absent - left_nodes]
         present = [n for n in members if n not in pool.absent]
-        size = len(members) - len(waiting) or len(members)
+        # Percentages refer to the nodes that are not waiting, or to all nodes if all are waiting.
+        size = (len(members) - len(waiting)) or len(members)
         leaves, joins = self._counts(size, pool)
         departed = [n for n in members if n in left_nodes]
         self._check_capacity(leaves, joins, len(present), len(departed) + len(waiting), pool)
@@ -143,11 +151,12 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
 
     def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
+        # If both have a time unit (``per``), the events interleave, and a node that joins can leave again.
         both_are_rates = self.leave is not None and self.leave.per and self.join is not None and self.join.per
         if leaves > present + (joins if both_are_rates else 0):
             raise ChoiceError(f"{describe(self)}: {leaves} nodes would leave, but only {present} are present")
         if joins > leaves + free:
-            if pool.left is None:
+            if pool.left is None:  # the departed nodes are not known yet, as during static validation
                 raise Undecided("the nodes that have left by then")
             raise ChoiceError(
                 f"{describe(self)}: {joins} nodes would join, but there is room for {leaves + free}: a "
@@ -155,7 +164,11 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
             )
 
     def _counts(self, size: int, pool: Pool) -> tuple[int, int]:
-        """Return the total numbers of leaves and joins."""
+        """Return the total numbers of leaves and joins for ``size`` nodes.
+
+        Raises ChoiceError if a rate per time unit (``per``) has no step duration, if a count rounds to zero,
+        or if there are too many events.
+        """
         counts = []
         for rate in (self.leave, self.join):
             if rate is not None and rate.per and pool.lasting_s is None:
@@ -175,25 +188,37 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         return counts[0], counts[1]
 
     def _rates(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int]:
-        """Return how many leaves and joins are spread over the step at a rate. Waves count as 0."""
+        """Return how many leaves and joins are spread over the step at a rate.
+
+        An amount without a time unit (``per``) is a single wave, and counts as 0 here.
+        """
         return (
             leaves if self.leave is not None and self.leave.per else 0,
             joins if self.join is not None and self.join.per else 0,
         )
 
     def _waves(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int, float]:
-        """Return the sizes of the initial leave wave and of the join wave, and the join wave's time."""
+        """Return the sizes of the initial leave wave and of the join wave, and the join wave's time.
+
+        A wave is an amount without a time unit (``per``): its nodes all leave or join at once. The join wave
+        comes at the end of the step if nodes also leave, and otherwise at its start.
+        """
         if self.join is None or self.join.per:
             joins = 0
         if joins and self.leave is not None and pool.lasting_s is None:
             raise ChoiceError(
                 f"'join: {self.join}' comes at the end of the step: the step needs a finite duration in 'for'"
             )
-        join_at_s = pool.lasting_s or 0.0 if self.leave is not None else 0.0
-        return (0 if self.leave is None or self.leave.per else leaves), joins, join_at_s
+        join_at_s = (pool.lasting_s or 0.0) if self.leave is not None else 0.0
+        leave_wave_size = 0 if self.leave is None or self.leave.per else leaves
+        return leave_wave_size, joins, join_at_s
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
-        """Return each node's downtime until its replacement, and a zero-length interval per join."""
+        """Return the schedule as (node, from, to), in seconds from the step's start.
+
+        A leave lasts until the node's next event, or forever (None). A join is a zero-length interval.
+        ``chosen.draws`` maps event names, such as ``leave`` and ``join 2``, to each node's event time.
+        """
         schedule: list[tuple[Unit, float, float | None]] = []
         for node in chosen.targets:
             events = sorted(
@@ -212,7 +237,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         return model.with_status(hit.targets(), NodeStatus(Status.DOWN, wipe=self.wipe))
 
     def event(self, chosen: Chosen) -> dict[str, Any]:
-        """Start the joining nodes that are not already started by the end of their downtime."""
+        """Build the event that starts joining nodes, unless the end of their downtime has already done so."""
         return {"do": "start", "nodes": list(chosen.targets)}
 
     def claims(self) -> frozenset[str]:
@@ -238,13 +263,15 @@ class _ScheduleBuilder:
         """Compute the total and the running stake. Departed nodes still count towards the total."""
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
         left = self.pool.left or frozenset()
-        participants, left = self.pool.participants, frozenset(self.pool.participants.whole(left))
-        present = participants.representatives(
-            n for n in self._stake if n not in self.pool.absent or n in left
+        participants = self.pool.participants
+        departed = frozenset(participants.whole(left))
+        # Count each participant once, and omit those that are still waiting for their first start.
+        counted = participants.representatives(
+            n for n in self._stake if n not in self.pool.absent or n in departed
         )
-        self._total_stake = sum((self._stake[n] for n in present), Fraction(0))
-        self._running_stake = sum((self._stake[n] for n in present if n not in left), Fraction(0))
-        self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)
+        self._total_stake = sum((self._stake[n] for n in counted), Fraction(0))
+        self._running_stake = sum((self._stake[n] for n in counted if n not in departed), Fraction(0))
+        self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)  # recovers 2/3 from its float
 
     def touched(self) -> Iterator[str]:
         """Yield the nodes that left or joined."""
@@ -275,11 +302,13 @@ class _ScheduleBuilder:
         """
         rng, count = self.pool.rng, leaves + joins
         for i in range(count):
-            at = round((i + EDGE + (1 - 2 * EDGE) * rng.random()) / count * (self.pool.lasting_s or 0.0), 3)
+            # A random position in slot i, avoiding the fraction ``EDGE`` at each end to keep events apart.
+            position_in_slots = i + EDGE + (1 - 2 * EDGE) * rng.random()
+            at = round(position_in_slots / count * (self.pool.lasting_s or 0.0), 3)
             leaver = self._pick_safe_leaver()
             can_join = joins > 0 and bool(self.gone or self.waiting)
             can_leave = leaves > 0 and bool(self.present)
-            if can_leave and can_join:
+            if can_leave and can_join:  # choose at random, in proportion to the remaining events
                 can_leave = leaver is not None and rng.randrange(leaves + joins) < leaves
             if can_leave:
                 leaves -= 1
@@ -316,8 +345,9 @@ class _ScheduleBuilder:
         self._record("join", node, at)
 
     def _record(self, action: str, node: str, at: float) -> None:
-        """Store an event's time in ``draws``: under ``leave`` for a node's first leave, then ``leave 2``,
-        etc.
+        """Store the time of a node's leave or join in ``draws``.
+
+        The key is ``leave`` for the node's first leave, ``leave 2`` for its second, and likewise for joins.
         """
         ordinal = 1 + sum(
             node in times_by_node

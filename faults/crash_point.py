@@ -50,9 +50,12 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
         return self
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
-        """Arm the crash point on the targets."""
+        """Add a rule that crashes each target at its ``nth`` matching system call or log line."""
         call = "log" if self.log else self.call
-        rule = SyscallRule(self.then, call, self.files, self.nth, id=hit.since_s, text=self.log or "")
+        # The start time serves as the rule's ID, so that each occurrence counts from its own start.
+        rule = SyscallRule(
+            do=self.then, call=call, files=self.files, nth=self.nth, id=hit.since_s, text=self.log or ""
+        )
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:

@@ -41,7 +41,10 @@ class Damage(Fault, Targets, kind="damage"):
 
     @property
     def _operation(self) -> str:
-        return "restore" if self.restore else "flip" if self.flip else "truncate"
+        """The name of the disk operation that the fields select."""
+        if self.restore:
+            return "restore"
+        return "flip" if self.flip else "truncate"
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets, and the seeds that determine which bits are flipped."""
@@ -54,7 +57,8 @@ class Damage(Fault, Targets, kind="damage"):
         """Mark the targets as down and damaged."""
         for name in hit.targets():
             seed = int(hit.chosen.draws.get("seed", {}).get(name, 0))
-            operation = DiskOperation(self._operation, self.files, self.truncate or self.flip or 0, seed)
+            bytes_or_bits = self.truncate or self.flip or 0
+            operation = DiskOperation(self._operation, self.files, count=bytes_or_bits, seed=seed)
             model = model.with_status([name], NodeStatus(Status.DOWN, disk=frozenset({operation})))
         return model
 

@@ -78,8 +78,8 @@ class Hit:
 
         Links between the clients of one participant stay intact.
         """
-        targets, links = self.targets(), self.chosen.participants.external_links
-        for sources, receivers in (*links(targets, others), *links(others, targets)):
+        targets, external_links = self.targets(), self.chosen.participants.external_links
+        for sources, receivers in (*external_links(targets, others), *external_links(others, targets)):
             model = model.with_cut(sources, receivers)
         return model
 
@@ -125,7 +125,8 @@ class Fault(Values):
     ) -> None:
         """Register a subclass that declares a ``kind``. Raises TypeError if another module has taken it.
 
-        ``short`` names the field that the short form sets, as ``of`` in ``kill: v1``.
+        ``short`` names the field that the short form sets, as ``of`` in ``kill: v1``. A ``momentary`` fault
+        has no duration, one that ``stays`` is permanent by default, and a ``timed`` one schedules itself.
         """
         super().__init_subclass__(**rest)
         if kind:
@@ -159,6 +160,7 @@ class Fault(Values):
 
     def graphs_needed(self) -> frozenset[str]:
         """Return the names of the live graphs that ``choose`` reads."""
+        # The fault itself may be a node selector, and so may any of its fields.
         return frozenset(selector_graphs([self, *vars(self).values()]))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:

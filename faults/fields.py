@@ -87,12 +87,14 @@ class Moment:
     sign: Literal[1, -1] = 1
 
     def __str__(self) -> str:
+        """Format the time in scenario syntax, such as ``10s`` or ``end of split + 5s``."""
         if self.anchor == "steady":
             return str(self.plus)
-        base = {"start": self.name, "end": f"end of {self.name}", "next": f"next {self.name}"}.get(
-            self.anchor, f"{self.name} {self.number}"
-        )
-        return base if not self.plus.value else f"{base} {'+' if self.sign > 0 else '-'} {self.plus}"
+        anchor_texts = {"start": self.name, "end": f"end of {self.name}", "next": f"next {self.name}"}
+        base = anchor_texts.get(self.anchor, f"{self.name} {self.number}")  # the default is for ``nth``
+        if not self.plus.value:
+            return base
+        return f"{base} {'+' if self.sign > 0 else '-'} {self.plus}"
 
 
 @dataclass(frozen=True)
@@ -163,7 +165,8 @@ def parse_duration(value: Any) -> Duration:
     if isinstance(value, int | float) and not isinstance(value, bool):
         hint = f" (did you mean {value:g}s?)"
     elif isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
-        hint = f" (did you mean {match[1]}{'ms' if match[2].startswith(('milli', 'ms')) else match[2][0]}?)"
+        short_unit = "ms" if match[2].startswith(("milli", "ms")) else match[2][0]
+        hint = f" (did you mean {match[1]}{short_unit}?)"
     raise problem(
         "duration",
         "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
@@ -334,7 +337,10 @@ def format_value(value: Any) -> str:
         text = str(value)
     # Keep the message on one line. Only the start of a long value is shown, so only that is scanned.
     text = " ".join(text[:400].splitlines()) if "\n" in text[:400] or "\r" in text[:400] else text
-    return text if len(text) <= 60 else text[:57] + ("...'" if text.startswith("'") else "...")
+    if len(text) <= 60:
+        return text
+    closing_quote = "'" if text.startswith("'") else ""
+    return f"{text[:57]}...{closing_quote}"
 
 
 @dataclass(frozen=True, eq=False)
@@ -418,7 +424,9 @@ NamesField = Annotated[
 def participant_name(value: Any) -> Any:
     """Return the canonical name of a participant: ``2`` and ``"02"`` are both ``"2"``."""
     text = str(value) if type(value) is int else value
-    return text.lstrip("0") or "0" if isinstance(text, str) and text.isdecimal() else text
+    if isinstance(text, str) and text.isdecimal():
+        return text.lstrip("0") or "0"
+    return text
 
 
 _PARTICIPANT = {"type": ["integer", "string"]}

@@ -50,7 +50,10 @@ class Fsync(Fault, Targets, kind="fsync"):
         """Add a rule that delays, stalls or fails the targets' sync calls on the matching files."""
         action = "stall" if self.stall else "fail" if self.fail else "delay"
         delay_s = 0.0 if self.delay is None else self.delay.seconds()
-        rule = SyscallRule(action, "fsync", self.files, self.nth, delay_s, hit.since_s)
+        # The start time serves as the rule's ID, so that each occurrence counts from its own start.
+        rule = SyscallRule(
+            action, call="fsync", files=self.files, nth=self.nth, delay_s=delay_s, id=hit.since_s
+        )
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:

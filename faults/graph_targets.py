@@ -19,7 +19,8 @@ def selector_graphs(value: object) -> Iterator[str]:
     """Yield the graphs named by ``by`` in a node selector, or in a collection of selectors."""
     if isinstance(value, Targets):
         if criterion := graph_criterion(value.by):
-            yield criterion[1]
+            _, graph = criterion
+            yield graph
     elif isinstance(value, Mapping | tuple | list):
         for item in value.values() if isinstance(value, Mapping) else value:
             yield from selector_graphs(item)
@@ -44,7 +45,7 @@ def minimum_cut(names: Sequence[str], graph: str, pool: Pool) -> tuple[list[str]
     import rustworkx as rx
 
     order = [name for name in names if name in adjacency]
-    pool.rng.shuffle(order)
+    pool.rng.shuffle(order)  # the seed decides between equally small cuts
     subgraph = _build_subgraph(adjacency, order)
     cut = rx.stoer_wagner_min_cut(subgraph)
     if cut is None:
@@ -93,6 +94,7 @@ def _build_subgraph(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[An
     index = {name: i for i, name in enumerate(order)}
     subgraph: rx.PyGraph[Any, None] = rx.PyGraph()
     subgraph.add_nodes_from(order)
+    # Add each edge once, from its lower index. A peer outside ``order`` gets -1, and is skipped.
     subgraph.extend_from_edge_list(
         sorted(
             (i, index[peer])

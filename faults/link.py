@@ -69,14 +69,16 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add the traffic shaping to the active links."""
         condition = self.condition()
-        for sources, targets in (
-            self._links_of_targets(model, hit) if self._selects_by_nodes() else self.links(hit)
-        ):
+        links = self._links_of_targets(model, hit) if self._selects_by_nodes() else self.links(hit)
+        for sources, targets in links:
             model = model.with_link(sources, targets, condition)
         return model
 
     def _links_of_targets(self, model: NetworkModel, hit: Hit) -> list[Links]:
-        """Return the links of the active targets. A link between two targets follows its sender."""
+        """Return the links to and from the currently faulted targets, except those inside a participant.
+
+        A link between two targets is included only while its sender is faulted.
+        """
         active = frozenset(hit.targets())
         non_targets = frozenset(model.nodes) - frozenset(hit.chosen.targets)
         external_links = hit.chosen.participants.external_links

@@ -68,9 +68,8 @@ class LinkSetFault(Fault):
         )
         for source in first_side:
             for target in second_side:
-                if owner(source) != owner(target) and not (
-                    self.between is not None and (target, source) in links
-                ):
+                reverse_is_listed = self.between is not None and (target, source) in links
+                if owner(source) != owner(target) and not reverse_is_listed:
                     links[(source, target)] = None
         return tuple(links)
 
@@ -121,8 +120,7 @@ def links_between(
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
     """Return the links between two sets in both directions, without duplicates if the sets overlap."""
     first, second = frozenset(one), frozenset(two)
-    # The reverse direction is split in two, to leave out the links within the overlap: the first pair has
-    # them.
+    # The first pair already has the links within the overlap, so the reverse direction omits them.
     pairs = [(first, second), (second - first, first), (first & second, first - second)]
     return [(sources, targets) for sources, targets in pairs if sources and targets]
 

@@ -11,11 +11,12 @@ from typing import Any
 def add_old_members(module: ModuleType, renames: Mapping[str, Mapping[str, str]]) -> None:
     """Apply ``renames``: ``Class``, ``function()`` or ``Class.method()`` → old name → current name."""
     for definition, names in renames.items():
-        *outer, name = definition.removesuffix("()").split(".")
-        owner: Any = vars(module).get(outer[0]) if outer else module
+        *enclosing_classes, name = definition.removesuffix("()").split(".")
+        owner: Any = vars(module).get(enclosing_classes[0]) if enclosing_classes else module
         target = getattr(owner, "__dict__", {}).get(name)
         if target is None:  # a stale row must not break the import; tests/released reports it
             continue
+        # A class has renamed attributes. A function or method has renamed parameters.
         if not definition.endswith("()"):
             for old, new in names.items():
                 setattr(target, old, _forwarding_property(new))

@@ -186,6 +186,7 @@ class NetworkModel:
         ``combine`` reduces the conditions on one link to a value. Return the blocks, and the value of each
         pair of blocks that has conditions.
         """
+        # Start from the node sets that all rules treat alike, and collect the conditions between each pair.
         fine_blocks = self.blocks()
         block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
         conditions: dict[Pair, list[OnLinks]] = {}
@@ -195,12 +196,13 @@ class NetworkModel:
             )
             for i in sources:
                 for j in targets:
-                    if i != j or len(fine_blocks[i]) > 1:
+                    if i != j or len(fine_blocks[i]) > 1:  # a single node has no link to itself
                         conditions.setdefault((i, j), []).append(rule.condition)
         combined = {pair: combine(on_link) for pair, on_link in conditions.items()}
         value_matrix = [
             [combined.get((i, j)) for j in range(len(fine_blocks))] for i in range(len(fine_blocks))
         ]
+        # Merge the sets whose links have equal values, then read each merged pair's value from one link.
         groups = group_by_links([len(b) for b in fine_blocks], value_matrix)
         blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
         values = {}
@@ -239,7 +241,10 @@ class NetworkModel:
         return blocks, pairs
 
     def _cut_rows(self) -> tuple[tuple[frozenset[str], ...], list[int]]:
-        """Return the blocks of ``cut_blocks``, and for each a bitset of the blocks it cannot send to."""
+        """Group the nodes into the largest blocks with identical cuts; return them and one bitset per block.
+
+        Bit j of bitset i is set if block i cannot send to block j.
+        """
         fine_blocks = self.blocks()
         fine_rows = [0] * len(fine_blocks)
         block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
@@ -258,7 +263,10 @@ class NetworkModel:
                 k for k, j in enumerate(representatives) if j != group[0] and fine_rows[group[0]] >> j & 1
             )
             cut_within = fine_rows[group[0]] >> group[-1] & 1  # whether links within the group are cut
-            merged_rows.append(row | (cut_within << len(merged_rows) if len(block) > 1 else 0))
+            if len(block) > 1:  # a single node has no link to itself
+                own_index = len(merged_rows)
+                row |= cut_within << own_index
+            merged_rows.append(row)
         return blocks, merged_rows
 
     def reach(self) -> nx.DiGraph[int]:
@@ -295,6 +303,7 @@ class NetworkModel:
         for i in block_indexes:
             if not unassigned >> i & 1:
                 continue
+            # The component has the blocks that block i can reach, and that can reach block i.
             component = closure(i, successors) & closure(i, predecessors)
             unassigned &= ~component
             members = frozenset().union(*(blocks[j] & included for j in bits(component)))
@@ -375,6 +384,6 @@ def _effective_conditions(conditions: list[OnLinks]) -> tuple[OnLinks, ...]:
     by_kind: dict[str, list[OnLinks]] = {}
     for condition in conditions:
         by_kind.setdefault(condition.key, []).append(condition)
-    return (
-        (LinkCut(),) if LinkCut.key in by_kind else tuple(_combine(by_kind[key]) for key in sorted(by_kind))
-    )
+    if LinkCut.key in by_kind:
+        return (LinkCut(),)
+    return tuple(_combine(by_kind[key]) for key in sorted(by_kind))

@@ -22,8 +22,10 @@ def ranges(names: Iterable[str], dash: str) -> list[tuple[str, int]]:
             runs.append([])
         runs[-1].append(name)
         next_in_run = parts and (parts[1], int(parts[2]) + 1)
-    return [
-        item
-        for run in runs
-        for item in ([(f"{run[0]}{dash}{run[-1]}", len(run))] if len(run) > 2 else [(n, 1) for n in run])
-    ]
+    items: list[tuple[str, int]] = []
+    for run in runs:
+        if len(run) > 2:
+            items.append((f"{run[0]}{dash}{run[-1]}", len(run)))
+        else:
+            items.extend((name, 1) for name in run)
+    return items

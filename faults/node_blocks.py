@@ -54,13 +54,12 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
         key_if_cut = (True, rows[i] | diagonal, columns[i] | diagonal)
         key_if_connected = (False, rows[i] & ~diagonal, columns[i] & ~diagonal)
         # A single node has no links within its block, so it can join either kind of group.
-        candidate_keys.append(
-            [key_if_cut, key_if_connected]
-            if size == 1
-            else [key_if_cut]
-            if rows[i] & diagonal
-            else [key_if_connected]
-        )
+        if size == 1:
+            candidate_keys.append([key_if_cut, key_if_connected])
+        elif rows[i] & diagonal:
+            candidate_keys.append([key_if_cut])
+        else:
+            candidate_keys.append([key_if_connected])
         for key in candidate_keys[i]:
             blocks_by_key.setdefault(key, []).append(i)
     # Put each block under the candidate key that the most blocks share.
@@ -71,10 +70,13 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
 
 
 def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) -> list[list[int]]:
-    """Group blocks like ``group_by_cuts``, for arbitrary link values. Links within a group are all equal.
+    """Group the blocks (sets of nodes) whose links have equal values; return each group's block indexes.
 
-    ``table[i][j]`` is the value of the links from block i to block j. ``table[i][i]`` applies between the
-    members of block i, and is ignored for a single node.
+    ``sizes[i]`` is the number of nodes in block i, and ``table[i][j]`` the value of the links from block i to
+    block j. ``table[i][i]`` applies between the members of block i, and is ignored for a single node.
+
+    Two blocks are equivalent if their rows and columns match once the diagonal is set to the value of the
+    links within the group, which must all be equal.
     """
     columns = list(zip(*table, strict=True))
     candidate_keys: list[list[Hashable]] = []
@@ -89,7 +91,7 @@ def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) ->
         for value in [row[i]] if size > 1 else values_in_both_directions:
             row[i] = column[i] = value
             keys.append((value, tuple(row), tuple(column)))
-        candidate_keys.append(keys or [i])
+        candidate_keys.append(keys or [i])  # without a candidate, the block forms a group by itself
         for key in candidate_keys[i]:
             blocks_per_key[key] = blocks_per_key.get(key, 0) + 1
     # Put each block under the candidate key that the most blocks share.

@@ -23,6 +23,7 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
         node: node_facts[fact] for node, node_facts in facts.items() if _is_identifier(node_facts.get(fact))
     }
     by_identifier = _nodes_by_identifier(fact, facts, addresses)
+    # The node that each reporting node's value refers to, or None.
     referents = {
         node: by_identifier.get(_normalize(value)) or _node_by_address(str(value), addresses)
         for node, value in values.items()
@@ -30,11 +31,13 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
     referenced = set(referents.values()) - {None}
     if not referenced:
         return {}
+    # Each node is judged by its own report, unless it has none and another node refers to it.
     result = {
         node: referents.get(node) == node
         for node, node_facts in facts.items()
         if node_facts.get(fact) is not None or node not in referenced
     }
+    # Those remaining nodes are added only if all other nodes refer to them.
     return result | {
         node: True
         for node in facts.keys() - result
@@ -43,7 +46,10 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
 
 
 def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, str]:
-    """Map identifiers to nodes, omitting identifiers that several nodes report."""
+    """Map node names, and the IDs, names and addresses that nodes report, to the node; keys are lower case.
+
+    An identifier that several nodes report is omitted. So is ``fact`` itself, which is being resolved.
+    """
     nodes: dict[str, str] = {}
     for key in IDENTITY_FACTS:
         identifiers = {

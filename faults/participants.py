@@ -42,6 +42,7 @@ class Participants:
     """An index of a network's nodes by participant. Results keep the order of their arguments."""
 
     def __init__(self, nodes: Iterable[Client] = ()) -> None:
+        """Index the nodes by participant: the set of clients, one or more per layer, that votes as one."""
         self.nodes: Mapping[str, Client] = {node.name: node for node in nodes}
         clients: dict[str, list[str]] = {}
         for node in self.nodes.values():
@@ -85,7 +86,10 @@ class Participants:
         return self.nodes[node].group if node in self._clients else ""
 
     def carries_votes(self, node: str) -> bool:
-        """Return whether the node's links to other participants may carry votes."""
+        """Return whether the node's links to other participants may carry votes.
+
+        They may unless a consensus layer is declared and the node is a client of another layer.
+        """
         return not self.consensus or self.layer(node) in ("", self.consensus)
 
     def title(self, node: str) -> str:
@@ -123,6 +127,7 @@ class Participants:
         """Return the links from ``sources`` to ``targets``, except those inside a participant."""
         senders, receivers = frozenset(sources), frozenset(targets)
         links: list[Links] = []
+        # A participant with selected internal links gets its own entry, without its own receivers.
         for clients in self.members.values():
             own_senders, own_receivers = senders.intersection(clients), receivers.intersection(clients)
             if own_senders and own_receivers and len(own_senders | own_receivers) > 1:
@@ -140,5 +145,6 @@ class Participants:
         Those links are affected only if the sets have no layer in common, or lie within a single participant.
         """
         first, second = frozenset(one), frozenset(two)
+        # The empty layer stands for nodes that belong to no declared participant.
         shared_layers = set(map(self.layer, first)) & set(map(self.layer, second)) - {""}
         return bool(shared_layers) and self.count(first | second) > 1

@@ -78,7 +78,9 @@ class _SidesSchema:
     def __get_pydantic_json_schema__(
         self, core: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchemaValue:
+        """Return a schema that accepts the sides as a mapping or as a list."""
         mapping = {**handler(core), "minProperties": 2}
+        # Pydantic puts the schema of one side under either of two keys.
         patterns = mapping.get("patternProperties", {})
         side: Any = mapping.get("additionalProperties") or next(iter(patterns.values()), {})
         return {"anyOf": [mapping, {"type": "array", "items": side, "minItems": 2, "maxItems": len(LETTERS)}]}
@@ -157,10 +159,12 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         participants = pool.participants
         # Sides are drawn over one node per participant. Its other clients are added at the end.
         candidates = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
+        # A layer is one kind of client. Layers that ``of`` does not cover are not added to the sides.
         layers = selected_layers(self, pool) or frozenset(participants.layers)
         in_other_layers = {n for n in pool.members if participants.layer(n) not in {"", *layers}}
 
         def selected_clients(names: Iterable[str]) -> list[str]:
+            """Expand nodes to all clients of their participants in the selected layers."""
             return [n for n in participants.whole(names) if n not in in_other_layers]
 
         if self.shape == "majorities_ring":
@@ -185,6 +189,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         placed = {*participants.whole(chain(bridge, *sides.values())), *in_other_layers}
         outside = participants.representatives(n for n in pool.members if n not in placed)
         self._assign_others(outside, sides, pool)
+        # Add each participant's other clients to its side, unless they are already placed elsewhere.
         placed = set(chain(bridge, *sides.values()))
         final_sides = {}
         for name, members in sides.items():
@@ -202,7 +207,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         ``min_cut`` splits.
         """
         needed = super().graphs_needed()
-        return needed | {self.graph or DEFAULT_GRAPH} if self.shape == "min_cut" else needed
+        return (needed | {self.graph or DEFAULT_GRAPH}) if self.shape == "min_cut" else needed
 
     def _choose_bridge(self, candidates: Sequence[str], pool: Pool) -> tuple[str, ...]:
         """Return the nodes that reach both sides: those in ``over``, or one random candidate."""
@@ -214,7 +219,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         """Split the candidates into the named sides of ``shape``."""
         weights = self._stake_weights(pool)
         if self.shape == "minority":
-            small = self._sample_side(Amount("minority"), candidates, candidates, pool)
+            small = self._sample_side(Amount("minority"), candidates, remaining=candidates, pool=pool)
             return {"small": small, "big": [n for n in candidates if n not in small]}
         if self.shape == "zones":
             return _sides_by_zone(candidates, pool)
@@ -226,7 +231,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             pool.rng.shuffle(order)
             split_index = pool.rng.randint(1, len(order) - 1) if len(order) > 1 else 0
             return {"a": order[:split_index], "b": order[split_index:]}
-        side_count = 3 if self.shape == "thirds" else 2
+        side_count = 3 if self.shape == "thirds" else 2  # ``halves`` and ``bridge`` have two sides
         parts = split_proportionally(candidates, [Fraction(1, side_count)] * side_count, pool.rng, weights)
         return dict(zip(LETTERS, parts, strict=False))
 
@@ -292,11 +297,15 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return shuffled[:count]
 
     def _assign_others(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> None:
-        """Add the nodes outside ``of`` to the sides, according to ``others``."""
+        """Add the unselected nodes (``outside``) to ``sides``, as the field ``others`` specifies.
+
+        ``bridge`` adds them to no side, ``rest`` to the last, and ``spread`` to all in proportion to size.
+        """
         if self.others == "bridge" or not outside:
             return
         if self.others == "rest":
-            sides[list(sides)[-1]] = [*sides[list(sides)[-1]], *outside]
+            last_side = list(sides)[-1]
+            sides[last_side] = [*sides[last_side], *outside]
             return
         sizes = [pool.participants.count(members) for members in sides.values()]
         fractions = [Fraction(size, sum(sizes)) for size in sizes]
@@ -310,7 +319,10 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def _choose_ring(
         self, candidates: Sequence[str], selected_clients: Callable[[Iterable[str]], list[str]], pool: Pool
     ) -> Chosen:
-        """Shuffle the nodes into side ``ring``, where each node and its neighbours form a majority."""
+        """Shuffle the nodes into side ``ring``, where each node and its neighbours form a majority.
+
+        All other nodes form the side ``bridge``, which is cut from no node.
+        """
         if len(candidates) < 4:
             raise ChoiceError(
                 f"a ring of majorities needs at least 4 {pool.participants.noun}, not {len(candidates)}"
@@ -357,6 +369,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return None
         names: Sequence[str] = list(self.sides or ())
         if self.shape is not None:
+            # A string stands for one side per letter.
             names = {
                 "thirds": "abc",
                 "minority": ["small", "big"],
@@ -384,7 +397,10 @@ def _sides_by_zone(candidates: Sequence[str], pool: Pool) -> dict[str, list[str]
 
 
 def _cut_ring(model: NetworkModel, ring: Sequence[Sequence[str]], hit: Hit) -> NetworkModel:
-    """Cut each active node from the participants that are not among its neighbours on the ring."""
+    """Cut each active node from the participants that are not among its neighbours on the ring.
+
+    ``ring`` has the clients of each participant, in ring order.
+    """
     size = len(ring)
     reach = (size // 2 + 1) // 2  # neighbours on each side: 2 * reach + 1 is the least odd majority
     for i, clients in enumerate(ring):
@@ -393,6 +409,6 @@ def _cut_ring(model: NetworkModel, ring: Sequence[Sequence[str]], hit: Hit) -> N
                 n for distance in range(reach + 1, size - reach) for n in ring[(i + distance) % size]
             ]
             model = model.with_cut(active, distant_nodes)
-            if hit.units is not None:
+            if hit.units is not None:  # only some nodes are active, so cut the reverse direction too
                 model = model.with_cut(distant_nodes, active)
     return model

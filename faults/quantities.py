@@ -85,7 +85,10 @@ def parse_bit_rate(value: Any) -> Quantity:
 
 
 def _parse_single(value: Any, expression: str, usage: str) -> Quantity:
-    """Parse a single quantity. A range gets its own error message."""
+    """Parse one quantity that matches the regular ``expression``, or raise a validation error.
+
+    ``usage`` describes the expected value in that error. A range gets its own description.
+    """
     if isinstance(value, Quantity):
         return value
     if isinstance(value, str) and re.fullmatch(expression, value):
@@ -188,7 +191,9 @@ def format_bytes(size: float) -> str:
 
 def format_bit_rate(rate: float) -> str:
     """Format bit/s in the largest unit that the rate reaches: ``10mbit``."""
-    unit, factor = [(name, size) for name, size in BIT_RATES.items() if rate >= size or name == "kbit"][-1]
+    # ``BIT_RATES`` is in ascending order, and kbit also serves for lower rates.
+    reached_units = [(name, size) for name, size in BIT_RATES.items() if rate >= size or name == "kbit"]
+    unit, factor = reached_units[-1]
     return f"{rate / factor:.9g}{unit}"
 
 

@@ -115,6 +115,7 @@ class LazyRegistry(Mapping[str, Class]):
         """Import the module that declares a name, or all modules if none does, and return the class."""
         for module in self._declaring.get(name, ()):
             import_module(module)
+        # With ``literal``, the class headers list every name, so importing more modules would find nothing.
         if name not in self._known and not (self._literal and self._declaring):
             self._import_all()
         return self._known[name]
@@ -143,6 +144,7 @@ class LazyRegistry(Mapping[str, Class]):
                 continue
             for name in header.findall(text):
                 modules_by_name.setdefault(name.decode(), []).append(module)
+        # Import the modules that declare the same name, so that their registration reports the conflict.
         for modules in modules_by_name.values():
             if len(modules) > 1:
                 for module in modules:

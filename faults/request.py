@@ -151,7 +151,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
         return self.timeout_s + (undo.after_s + UNDO_ATTEMPTS * undo.request.timeout_s if undo else 0.0)
 
     def plan_headline(self, format_names: object) -> str:
-        """Name the operation, method, path or command line."""
+        """Return the step's headline for ``plan``: the request, and any operation that later undoes it."""
         undo = f", then {self.undo} after {self.reversal.after_s:g}s" if self.reversal else ""
         return f"request {self.operation or self.summary}{undo}"
 

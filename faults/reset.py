@@ -39,14 +39,14 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         The nodes form three blocks: only in the smaller set, in both sets, and only in the larger set. The
         event lists the non-empty blocks, and the pairs of them to disconnect.
         """
-        smaller, larger = sorted(
-            chosen.sides.values(), key=chosen.participants.count
-        )  # stable, as in ``harmed``
+        # On a tie the first set counts as the smaller one, as it does in ``harmed``.
+        smaller, larger = sorted(chosen.sides.values(), key=chosen.participants.count)
         active = [n for n in smaller if n in chosen.targets]
         in_both = [n for n in active if n in larger]
         blocks = [[n for n in active if n not in in_both], in_both, [n for n in larger if n not in in_both]]
         nonempty = [i for i, block in enumerate(blocks) if block]
         pairs = [pair for pair in _RESET_BLOCK_PAIRS if set(pair) <= set(nonempty)]
+        # (1, 1) stands for the connections among the nodes in both sets, so it needs two such nodes.
         pairs = [pair for pair in pairs if pair != (1, 1) or len(in_both) > 1]
         if chosen.participants.spares_internal_links(smaller, larger):
             blocks, pairs = _between_participants(blocks, chosen.participants)
@@ -67,7 +67,11 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
 def _between_participants(
     blocks: Sequence[Sequence[str]], participants: Participants
 ) -> tuple[list[list[str]], list[tuple[int, int]]]:
-    """Divide the three blocks by participant, and pair only the parts of different participants."""
+    """Split a reset's node blocks by participant, so that connections inside a participant are spared.
+
+    ``blocks`` has the nodes only in the first set, in both sets, and only in the second. Returns the smaller
+    blocks, and the index pairs of those whose connections are reset.
+    """
     parts = [
         (block_index, list(part))
         for block_index, block in enumerate(blocks)

@@ -27,7 +27,7 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     Pass ``avoid_busy=False`` for sets that may overlap other steps' targets (``peers``, a side). Raises
     ChoiceError (no match, too few nodes, an unknown name) and Undecided (facts or a graph are needed).
     """
-    criterion = graph_criterion(wanted.by)
+    criterion = graph_criterion(wanted.by)  # (measure, graph), or None
     if criterion and criterion[0] != "cut_vertex" and wanted.pick is None:
         raise ChoiceError(f"'by: {wanted.by}' ranks the nodes: add 'pick' to set how many to target")
     named_explicitly, candidates = _resolve_names(wanted.of or ("nodes",), pool)
@@ -37,7 +37,7 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             raise Undecided(str(wanted.where))
         nodes = _filter_by_bound(wanted.where, nodes, pool)
     if wanted.but:
-        excluded = _resolve_names(wanted.but, pool)[1]
+        _, excluded = _resolve_names(wanted.but, pool)
         nodes = [n for n in nodes if n.name not in excluded]
     if not nodes:
         raise ChoiceError(f"{describe(wanted)}: no node matches")
@@ -55,7 +55,7 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             raise ChoiceError(
                 f"{describe(wanted)}: an overlapping step of the same kind already targets all matching nodes"
             )
-        return tuple(_take(wanted, available, None, pool))
+        return tuple(_take(wanted, available, count=None, pool=pool))
     return _pick(wanted, nodes, named_explicitly, busy, pool)
 
 
@@ -138,6 +138,7 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
         return size // 2 + 1
     if amount.kind == "rest":
         return size
+    # The survivors must be strictly more than the quorum fraction, hence the ceiling minus one.
     tolerated_failures = max(0, math.ceil(size - size * quorum_fraction) - 1)
     return tolerated_failures + 1 if amount.kind == "f+1" else tolerated_failures
 
@@ -218,9 +219,9 @@ def split_proportionally(
     if weights is None:
         exact_counts = [part * len(shuffled) for part in parts]
         counts = [math.floor(exact_count) for exact_count in exact_counts]
-        for i in sorted(range(len(parts)), key=lambda i: counts[i] - exact_counts[i])[
-            : len(shuffled) - sum(counts)
-        ]:
+        by_largest_remainder = sorted(range(len(parts)), key=lambda i: counts[i] - exact_counts[i])
+        unassigned_count = len(shuffled) - sum(counts)
+        for i in by_largest_remainder[:unassigned_count]:
             counts[i] += 1
         for i, count in enumerate(counts):
             sides[i], shuffled = shuffled[:count], shuffled[count:]
@@ -255,8 +256,10 @@ def _format_names(names: Iterable[str]) -> str:
 
 
 def selected_layers(selector: Targets, pool: Pool) -> frozenset[str]:
-    """Return the layers that the field ``of`` covers. Raises ChoiceError."""
-    return frozenset(map(pool.participants.layer, _resolve_names(selector.of or ("nodes",), pool)[1])) - {""}
+    """Return the layers (kinds of client) that the selector's field ``of`` covers. Raises ChoiceError."""
+    _, matching_nodes = _resolve_names(selector.of or ("nodes",), pool)
+    # A node that belongs to no declared participant has the empty layer.
+    return frozenset(map(pool.participants.layer, matching_nodes)) - {""}
 
 
 def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
@@ -274,7 +277,7 @@ def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str]
             expanded.update(pool.members)
         elif selector in groups:
             expanded.update(groups[selector])
-        elif selector in pool.hits:
+        elif selector in pool.hits:  # the targets of an earlier step, or one of its sides
             named.update(pool.hits[selector])
         elif selector.endswith("*"):
             matches = {n for n in all_names if n.startswith(selector[:-1])}
@@ -299,7 +302,11 @@ def _matches(node: NodeInfo, selector: Targets) -> bool:
 
 
 def _resolved_facts(bound: Bound, pool: Pool) -> Mapping[str, Mapping[str, Any]]:
-    """Return all facts. For a bare fact that refers to a node, substitute a boolean per node."""
+    """Return each node's facts, prepared for comparison with ``bound``.
+
+    If the bound has no operator and its fact names a node, as in ``where: leader``, that fact is replaced by
+    whether it names the node itself.
+    """
     if bound.op is not None:
         return pool.facts
     flags = resolve_node_reference(bound.fact, pool.facts, {n.name: n.address for n in pool.nodes})

@@ -63,6 +63,7 @@ class Twins(Fault, kind="twins", timed=True):
     def choose(self, pool: Pool) -> Chosen:
         """Split the other nodes at random. The targets are the originals, followed by their twins."""
         twins = tuple(self.pairs(pool.nodes))
+        # The validators take along the other clients of their participants, unless those are absent.
         originals = [
             name for name in pool.participants.whole(self.of) if name in self.of or name not in pool.absent
         ]
@@ -95,10 +96,8 @@ class Twins(Fault, kind="twins", timed=True):
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut the active nodes from the other side, in both directions."""
         for side, other_side in (("a", "b"), ("b", "a")):
-            active, others = (
-                [n for n in hit.chosen.sides[side] if hit.includes(n)],
-                hit.chosen.sides[other_side],
-            )
+            active = [n for n in hit.chosen.sides[side] if hit.includes(n)]
+            others = hit.chosen.sides[other_side]
             model = model.with_cut(active, others).with_cut(others, active)
         return model
 

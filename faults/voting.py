@@ -26,9 +26,14 @@ class Voting:
     def __init__(
         self, participants: Participants, running: Iterable[str], reach: Reach, *, lenient: bool = False
     ) -> None:
+        """Index the cuts. ``reach`` is the groups of nodes, and the index pairs of the groups that are cut.
+
+        With ``lenient``, two participants are linked if any layer that they share is uncut.
+        """
         self._participants, self._running, self._lenient = participants, tuple(running), lenient
-        self._block = {name: index for index, block in enumerate(reach[0]) for name in block}
-        self._cut = reach[1]
+        blocks, cut_pairs = reach
+        self._block = {name: index for index, block in enumerate(blocks) for name in block}
+        self._cut = cut_pairs
 
     @cached_property
     def voters(self) -> frozenset[str]:
@@ -43,6 +48,7 @@ class Voting:
     def components(self) -> list[frozenset[str]]:
         """Return the running clients of each strongly connected set of participants, largest first."""
         participant_of = self._participants.key
+        # Participants at the same position are affected by the same cuts.
         participants_at = {
             position: set(map(participant_of, names)) for position, names in self._positions.items()
         }
@@ -68,6 +74,7 @@ class Voting:
 
     def reachable_stake(self) -> dict[str, float]:
         """Return the voting stake to which each running node's participant has two-way links."""
+        # Participants at the same position are affected by the same cuts, so their stake is summed once.
         stakes = {position: self.stake(names) for position, names in self._positions.items()}
         stake_by_node = dict.fromkeys(self._running, 0.0)
         for position, names in self._positions.items():
@@ -135,7 +142,9 @@ class Voting:
             return bool(open_links)
         shared_layers = {from_layer for from_layer, _ in sender} & {to_layer for to_layer, _ in receiver}
         open_layers = {from_layer for from_layer, to_layer in open_links if from_layer == to_layer}
-        return not shared_layers or (bool(open_layers) if self._lenient else open_layers == shared_layers)
+        if not shared_layers:
+            return True  # some link between different layers is open
+        return bool(open_layers) if self._lenient else open_layers == shared_layers
 
 
 def components(
@@ -157,4 +166,5 @@ def voters(participants: Participants, model: NetworkModel, running: Sequence[st
 def running_stake(participants: Participants, running: Iterable[str]) -> float:
     """Return the stake of the participants that run all their layers, regardless of cuts."""
     names = tuple(running)
-    return Voting(participants, names, ((), ())).stake(names)
+    no_cuts: Reach = ((), ())
+    return Voting(participants, names, no_cuts).stake(names)

@@ -52,6 +52,7 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
         raise ValueError
     options = dict(zip(arguments[::2], arguments[1::2]))
     unknown = options.keys() - {"--state", "--run", "--owner", "--within"}
+    # ``_COMMANDS`` maps each command to its required options.
     if command not in _COMMANDS or unknown or not _COMMANDS[command] <= options.keys():
         raise ValueError
     return command, options

@@ -86,7 +86,7 @@ class Clocks:
         """Lookup of the PIDs of a node in a shared namespace. It returns None for other nodes."""
 
     def holds(self, node: str) -> bool:
-        """Return whether new processes of this node must wait for the clock tracer before exec."""
+        """Return whether a node's clock is skewed. Its new processes then wait for the tracer before exec."""
         return node in self._formulas
 
     def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
@@ -112,7 +112,10 @@ class Clocks:
         nodes: Mapping[str, Node],
         done: Callable[[list[str]], None],
     ) -> None:
-        """Apply these conditions, restore all other clocks, and pass error messages to ``done``."""
+        """Skew the clocks of the nodes in ``conditions``, and restore those of the other ``nodes``.
+
+        ``done`` is called once, with the error messages, after every changed clock has been handled.
+        """
         changed = [
             candidate
             for candidate in nodes.values()
@@ -191,6 +194,7 @@ class Clocks:
     def _tracer_call(self, node: Node, formula: SkewFormula | None) -> Callable[[], dict[str, Any]]:
         """Return the clock tracer call that sets or restores a node's clock."""
         assert self._tracer
+        # The tracer finds a node's processes by its network namespace's inode, or by pid if that is shared.
         name_and_inode, pids = (node.name, node.place.inode), self.pids_of(node)
         if formula is None:
             return partial(self._restore, self._tracer, *name_and_inode, pids)
@@ -231,7 +235,10 @@ class Clocks:
         self._worker.ask(self._tracer_call(node, None), on_result)
 
     def _record_undo(self, node: Node) -> None:
-        """Write the undo record for clock skew in the node's namespace. Raises OSError."""
+        """Write the undo record for clock skew, once per node and network namespace. Raises OSError.
+
+        The record's ``keeper`` is the pid of the clock tracer.
+        """
         assert self._tracer
         undo_records, inode = self._undo_records.setdefault(node.name, {}), node.place.inode
         if inode not in undo_records:
@@ -271,7 +278,10 @@ class Clocks:
         )
 
     def measure(self, nodes: list[Node], done: Done) -> None:
-        """Measure each process's clock. Call ``done({name: rows}, None)`` or ``done(None, error)``."""
+        """Measure each process's clock. Call ``done({name: rows}, None)`` or ``done(None, error)``.
+
+        There is one row per process. A node whose rows all show the expected offset counts as verified now.
+        """
         if self._tracer is None or self._worker is None:
             done(None, RuntimeError(self._unavailable_reason))
             return

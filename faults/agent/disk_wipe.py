@@ -77,10 +77,12 @@ class DiskWiper:
                 syncfs(data_folder)  # a later power loss must not undo the wipe
         except OSError as problem:
             return False, f"its data folder could not be emptied: {problem}"
+        # The files just restored were not written by the node. ``wrote``: it has ever written to the folder.
         node.placed |= frozenset(_list_files(data_folder))
         node.wrote |= file_count > 0
         if remaining:
             return False, f"{remaining[0]} is still in its data folder"
+        # An empty folder proves the loss only if the node keeps its data there.
         return misplaced_data(node) or (
             True,
             f"of the files that it wrote in {data_folder}, {file_count or 'none'} "
@@ -141,7 +143,9 @@ def _is_open_for_overwrite(pid: int, fd: str) -> bool:
 
 def _list_files(data_folder: str | None) -> Iterator[File]:
     """Yield the path, size and modification time of each file below the data folder, if there is one."""
-    for folder, _, names in os.walk(data_folder) if data_folder else ():
+    if not data_folder:
+        return
+    for folder, _, names in os.walk(data_folder):
         for name in names:
             path = os.path.join(folder, name)
             try:

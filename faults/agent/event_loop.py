@@ -79,7 +79,7 @@ class Loop:
                 self._poll.unregister(fd)
             else:
                 self._poll.modify(fd, mask)
-        except FileNotFoundError:
+        except FileNotFoundError:  # ``fd`` is not registered yet
             if mask:
                 self._poll.register(fd, mask)
 
@@ -95,7 +95,9 @@ class Loop:
 
     def after_about(self, seconds: float, call: Call) -> Timer:
         """Schedule periodic work that may run 50 ms early or late, which saves most wake-ups."""
-        timer = self.at(round((now() + max(seconds, _GRID_S)) / _GRID_S) * _GRID_S, call)
+        # Round the due time to a multiple of ``_GRID_S``, so that nearby timers share one wake-up.
+        due_at = now() + max(seconds, _GRID_S)
+        timer = self.at(round(due_at / _GRID_S) * _GRID_S, call)
         timer.is_exact = False
         return timer
 
@@ -119,11 +121,12 @@ class Loop:
             if call:
                 call()
             if self._timers and self._timers[0][0] <= now():
-                break  # timeline changes take priority over input
+                break  # the earliest timer is due, and timeline changes take priority over input
         self._run_due_timers()
 
     def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
+        # ``_timers`` is a heap, so ``[0][0]`` is the due time of the next timer.
         wait_s = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
         # The next timer is approximate, so round up to epoll's resolution of 1 ms.
         if 0 < wait_s < max_s and self._may_overrun():
@@ -136,9 +139,9 @@ class Loop:
         return max(0.0, int((wait_s - _FINAL_S / 2) * 1000) / 1000)
 
     def _may_overrun(self) -> bool:
-        """Return whether the next timer is approximate, and no exact one follows it closely."""
+        """Return whether the next timer may fire late: it is approximate, and no exact one is due with it."""
         # ``_timers`` is a heap of (due time, sequence number, timer). Entry i has the children 2i+1 and 2i+2.
-        until = self._timers[0][0] + 2 * _FINAL_S
+        until = self._timers[0][0] + 2 * _FINAL_S  # a late wake-up could delay the timers due by then
         positions = [0]
         for position in positions:  # the heap's entries up to ``until`` form a tree at its root
             if position < len(self._timers) and self._timers[position][0] <= until:

@@ -12,6 +12,10 @@ _LOOKAHEAD = 64
 
 
 def excerpt(text: str, limit: int) -> str:
-    """Return ``text``, marked to be truncated to ``limit`` characters. Use this instead of slicing."""
+    """Return ``text``, marked to be truncated to ``limit`` characters. Use this instead of slicing.
+
+    Up to ``_LOOKAHEAD`` further characters follow between the markers ``CUT`` and ``END``, so that the runner
+    can redact a secret that spans the limit before it drops them.
+    """
     text = text[: limit + _LOOKAHEAD].replace(CUT, "").replace(END, "")
     return text if len(text) <= limit else f"{text[:limit]}{CUT}{text[limit:]}{END}"

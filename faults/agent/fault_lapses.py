@@ -35,10 +35,9 @@ class Lapses:
             self.end(node, now)
         for node, detail in gone.items():
             if node not in self._open_lapses:
-                since = max(
-                    self._checked_at if self._checked_at is not None else now, (floor or {}).get(node, 0.0)
-                )
-                self._open_lapses[node] = _Lapse(since, detail)
+                previous_check_at = self._checked_at if self._checked_at is not None else now
+                applied_at = (floor or {}).get(node, 0.0)
+                self._open_lapses[node] = _Lapse(max(previous_check_at, applied_at), detail)
                 self._emit_lapse(node, None)
         self._checked_at = now
 

@@ -18,8 +18,9 @@ def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
     of which adds its own capabilities.
     """
     return {
-        "ptrace": _read_sysctl("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
-        "user_namespaces": _read_sysctl("/proc/sys/user/max_user_namespaces", "0") != "0",
+        # Yama's scope 3 forbids ptrace even for root.
+        "ptrace": _read_sysctl("/proc/sys/kernel/yama/ptrace_scope", default="0") != "3",
+        "user_namespaces": _read_sysctl("/proc/sys/user/max_user_namespaces", default="0") != "0",
         "diag_destroy": tcp_resets.supported(),
         "loop_device": power.unsupported_reason() or True,
         **{name: value for reconciler in holders for name, value in reconciler.capabilities().items()},

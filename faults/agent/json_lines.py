@@ -76,7 +76,7 @@ class LineWriter:
         self._buffered_bytes += len(line)
         if self._buffered_bytes > _MAX_BUFFERED_BYTES:
             self._disconnect()  # treat a stalled reader as disconnected
-        elif len(self._queue) == 1:
+        elif len(self._queue) == 1:  # otherwise a flush is already waiting for the descriptor
             self._flush()
 
     def _flush(self) -> None:

@@ -27,8 +27,10 @@ _MAX_NODES = _NODES_PER_SUBNET * 256
 _GATEWAY = socket.inet_aton("169.254.1.1")
 _GATEWAY_MAC = bytes.fromhex("02fe00000001")
 _GROUP = 7
+"""The interface group of all veth links in the switch, which one request can delete together."""
+_LOOPBACK_INTERFACE = 1
 _NODE_INTERFACE = 2
-"""The index of a node's interface. The only other interface is the loopback, with index 1."""
+"""The index of a node's interface. The only other interface is the loopback."""
 _BATCH_SIZE = 200
 """Batch size for creating nodes. Each node in a batch holds a netlink socket."""
 
@@ -77,6 +79,7 @@ class Lab:
     """
 
     def __init__(self) -> None:
+        """Configure the current network namespace as the switch, which routes between the nodes."""
         self.switch = net_namespace()
         self.places: list[LabLocation] = []
         self._netlink = Netlink()
@@ -86,7 +89,9 @@ class Lab:
         _sysctl("ipv4/tcp_child_ehash_entries", "64")
         _sysctl("ipv4/ip_forward", "1")
         # The switch's own address lets it reach nodes during partitions, which affect only forwarded packets.
-        self._netlink.transact([netlink.link_up(1), netlink.address(1, _GATEWAY, 32)])
+        self._netlink.transact(
+            [netlink.link_up(_LOOPBACK_INTERFACE), netlink.address(_LOOPBACK_INTERFACE, _GATEWAY, prefix=32)]
+        )
 
     def add(self, count: int) -> list[LabLocation]:
         """Create the network namespaces of ``count`` new nodes, with their links, addresses and routes.
@@ -108,7 +113,7 @@ class Lab:
                 for index in indices:
                     created.append(self._create_namespace(index))
             finally:
-                setns(self.switch)
+                setns(self.switch)  # return from the last node's namespace to the agent's own
             self._connect_to_switch([location for location, _ in created])
             for location, node_netlink in created:
                 node_netlink.send(_namespace_requests(location))
@@ -133,12 +138,12 @@ class Lab:
         """Connect each node to the switch, the routing namespace: add a veth pair, route and neighbour."""
         veth_pairs = [
             netlink.veth(
-                f"v{location.index}",
-                _GATEWAY_MAC,
-                "eth0",
-                _mac_address(location.index),
-                location.namespace,
-                _GROUP,
+                name=f"v{location.index}",
+                address=_GATEWAY_MAC,
+                peer="eth0",
+                peer_address=_mac_address(location.index),
+                peer_namespace=location.namespace,
+                group=_GROUP,
             )
             for location in locations
         ]
@@ -167,12 +172,12 @@ class Lab:
 def _namespace_requests(location: LabLocation) -> list[bytes]:
     """Return the six netlink requests that configure a node's namespace."""
     return [
-        netlink.link_up(1),
+        netlink.link_up(_LOOPBACK_INTERFACE),
         netlink.link_up(_NODE_INTERFACE),
-        netlink.address(_NODE_INTERFACE, socket.inet_aton(location.address), 32),
+        netlink.address(_NODE_INTERFACE, socket.inet_aton(location.address), prefix=32),
         netlink.neighbour(_NODE_INTERFACE, _GATEWAY, _GATEWAY_MAC),
         netlink.route(_GATEWAY, _NODE_INTERFACE),
-        netlink.route(None, _NODE_INTERFACE, via=_GATEWAY),
+        netlink.route(None, _NODE_INTERFACE, via=_GATEWAY),  # the default route
     ]
 
 

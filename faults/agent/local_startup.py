@@ -50,6 +50,7 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
     """
     with contextlib.suppress(OSError):
         os.setsid()
+    # These identify the agent's cgroups, which are removed below once PID 1 has exited.
     owner, cgroups = Owner.claim(), own_ancestors()
     try:
         lock = _lock_folder(folder) if folder else None
@@ -58,6 +59,7 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
         _exit_forbidden(str(problem))
     except FolderLocked:
         _exit_forbidden(f"{folder.name if folder else ''} is in use by another agent; use another --state")
+    # Only this process keeps the write end, so PID 1 sees a hang-up when this process exits.
     alive_read_fd, alive_write_fd = os.pipe2(os.O_CLOEXEC)
     init_pid = os.fork()
     if init_pid == 0:
@@ -104,11 +106,11 @@ def _undo(folder: StateFolder, lock: Lock) -> None:
     """Undo the changes that outlived the namespaces. Keep the records that fail for ``heal``."""
     try:
         undo = UndoLog(folder.path)
-        for record in undo_open(folder, undo, "agent"):
-            sys.stderr.write(f"seatrial: could not undo: {record}\n")
-        if not undo.open():
+        for failed_record in undo_open(folder, undo, by="agent"):
+            sys.stderr.write(f"seatrial: could not undo: {failed_record}\n")
+        if not undo.open():  # no record is left, so delete the undo log
             folder.remove(FILE)
-        folder.remove(UNDONE)  # no client will read it
+        folder.remove(UNDONE)  # the list of undone records, which no client will read
     except OSError as problem:
         sys.stderr.write(f"seatrial: the undo records in {folder.name} cannot be used: {problem}\n")
     lock.release()
@@ -124,6 +126,7 @@ def _enter_namespaces() -> bool:
         except OSError as problem:
             if problem.errno != errno.EPERM:
                 raise NamespacesForbidden(remedy(problem)) from None
+    # Without sufficient privileges, add a user namespace in which this user is root.
     try:
         syscalls.unshare(CLONE_NEWUSER | _NAMESPACE_FLAGS)
         _write("/proc/self/setgroups", "deny")
@@ -162,7 +165,7 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
     """Run as PID 1: start the agent and reap until the agent, outer process or runner exits."""
     syscalls.die_with_parent(signal.SIGKILL)
     hangup_poll = select.poll()
-    hangup_poll.register(outer_pipe_fd, 0)
+    hangup_poll.register(outer_pipe_fd, 0)  # an event mask of 0 reports only hang-ups and errors
     if hangup_poll.poll(0):
         os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
     try:
@@ -208,9 +211,10 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
                 return 1
             if pid == agent_pid:
                 return _exit_code(status)
-            if pid == 0:
+            if pid == 0:  # no other child has exited
                 break
-        if outer_pipe_fd in ready or (not ready and timeout_ms is not None):
+        grace_period_expired = not ready and timeout_ms is not None
+        if outer_pipe_fd in ready or grace_period_expired:
             return 1
         # Descriptor 0 is stdin. The runner has closed it, so start the agent's grace period.
         if 0 in ready:

@@ -50,6 +50,7 @@ def serve(rootless: bool, folder: str | None = None) -> int:
             monitor_fd=monitor_fd,
             no_monitor_reason=monitor_error,
         )
+        # Exempt the start-up objects from later garbage collections, which keeps those short.
         gc.collect()
         gc.freeze()
         server.run()

@@ -173,6 +173,7 @@ class Node:
     )  # fmt: skip
 
     def __init__(self, spec: Spec, place: Location) -> None:
+        """Create the state of a node that has not started. ``place`` has its namespace and addresses."""
         self.spec = spec
         self.place: Location = place
         self.known: dict[int, int] = {}
@@ -249,7 +250,7 @@ class Node:
         return self.spec.name
 
     def program(self) -> Program:
-        """Return the program of the desired version, and record that version as started."""
+        """Return the program of the desired version (``want.version``), and record it as the running one."""
         self.version = self.want.version or self.spec.version
         return self.spec.program(self.want.version)
 

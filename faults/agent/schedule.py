@@ -34,12 +34,10 @@ OF_LINKS = ("cuts", "port_cuts", "links")
 def without_nodes(change: Change, names: Container[str]) -> Change:
     """Return the change without the state and events that affect these nodes' processes."""
     # Link sections (``OF_LINKS``) stay as they are. All other sections are keyed by node name.
-    state = {
-        part: {node: entry for node, entry in section.items() if node not in names}
-        if part not in OF_LINKS and section
-        else section
-        for part, section in change.state.items()
-    }
+    state = dict(change.state)
+    for part, section in change.state.items():
+        if part not in OF_LINKS and section:
+            state[part] = {node: entry for node, entry in section.items() if node not in names}
     events = []
     for event in change.events:
         remaining_nodes = (
@@ -101,7 +99,10 @@ class Schedule:
 
 
 def _is_same(change: Change, started: Change | None) -> bool:
-    """Return whether ``change`` duplicates ``started``. An immediate change (``at`` 0) never does."""
+    """Return whether ``change`` is a resent copy of ``started``: equal content, at nearly the same time.
+
+    An immediate change (``at`` 0) is never a copy.
+    """
     return (
         started is not None
         and 0 < change.at < started.at + _RESEND_TOLERANCE_S

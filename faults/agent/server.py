@@ -142,6 +142,7 @@ class Server:
 
     def _handle_line(self, line: bytes) -> None:
         """Handle a request, or forward it to the monitor process if its ``eye`` field is true."""
+        # Fast path: a line that ends with that field is forwarded without being parsed.
         if line.endswith(_MONITOR_SUFFIXES) and self._monitor:
             self._monitor.write(line)
             return
@@ -228,7 +229,7 @@ class Server:
         try:
             new_nodes = self._attached.attach(request["nodes"], self._claims.take if self._claims else None)
         except ClaimConflict as problem:
-            raise Refused(str(problem), "held") from None
+            raise Refused(str(problem), kind="held") from None  # another run controls one of the nodes
         for node in new_nodes:
             self._nodes.peers.pop(node.name, None)  # the node may have moved here from another host
             self._tracker.register(node)
@@ -282,8 +283,9 @@ class Server:
         specs = [read_spec(raw) for raw in request["nodes"]]
         self._timeline.require_nodes(updated.name for updated in specs)
         for spec in specs:
-            self._nodes[spec.name].spec = spec
-            self._nodes[spec.name].place.ports = spec.ports or self._nodes[spec.name].place.ports
+            node = self._nodes[spec.name]
+            node.spec = spec
+            node.place.ports = spec.ports or node.place.ports
         self._send_nodes_to_monitor()
         return {}
 
@@ -307,6 +309,7 @@ class Server:
         return {"pid": spawner.pid}
 
     def _spawner_lost(self, name: str) -> None:
+        """Forget a fork server that has exited, watch its nodes directly, and report the problem."""
         self._spawners.pop(name, None)
         self._nodes.orphan(name)
         self.emit("problem", text=f"the spawner {name} has exited: its nodes cannot be restarted")
@@ -352,7 +355,7 @@ class Server:
                 reply.ok(result)
 
         for name in names:
-            self._nodes.start(name, "first", on_start_result)
+            self._nodes.start(name, why="first", done=on_start_result)
         if not names:
             reply.ok(result)
 
@@ -413,6 +416,7 @@ class Server:
         """
 
         def stop_own_nodes(errors: list[str]) -> None:
+            """Kill the nodes that the agent created, once pending operations end, then shut down."""
             # Discovered nodes (``place.found``) were not created by the agent, and keep running.
             own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
             self._nodes.when_quiet(
@@ -427,13 +431,11 @@ class Server:
             self._timeline.close()
             self._ended = True
             # A lab's records are undone outside its PID namespace, where the recorded PIDs are valid.
-            remaining = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
-            on_ended(
-                [
-                    *errors,
-                    *(f"{record['what']} (record {record['n']}): {record['why']}" for record in remaining),
-                ]
-            )
+            failed_records = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
+            undo_errors = [
+                f"{record['what']} (record {record['n']}): {record['why']}" for record in failed_records
+            ]
+            on_ended([*errors, *undo_errors])
             self._loop.stop()
 
         self._timeline.heal(key, stop_own_nodes)
@@ -481,6 +483,7 @@ class Server:
             for node in self._nodes.all.values()
         ]
         nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away
+        # The addresses of the nodes on other hosts, which the protocol calls ``far``.
         remote = {
             name: location.addresses for name, location in self._nodes.peers.items() if location.address
         }

@@ -55,11 +55,8 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
         since, amplitude, half_period_s = strobes[0]
         reference_s, strobe_ns, half_ns = since, round(amplitude * _NS), round(half_period_s * _NS)
     else:
-        reference_s, strobe_ns, half_ns = (
-            (max(drift_since for drift_since, _ in drifts) if drifts else 0.0),
-            0,
-            0,
-        )
+        reference_s = max((drift_since for drift_since, _ in drifts), default=0.0)
+        strobe_ns = half_ns = 0
     offset_at_reference_s = offset_s + sum((reference_s - since) * ppm * 1e-6 for since, ppm in drifts)
     formula = SkewFormula(
         offset_ns=round(offset_at_reference_s * _NS),
@@ -72,13 +69,18 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
 
 
 def offset_at(clock: Mapping[str, Any], t: float) -> float:
-    """Return the modelled clock offset in seconds at monotonic time ``t``. Positive is ahead."""
+    """Return the modelled clock offset in seconds at monotonic time ``t``. Positive is ahead.
+
+    It is the sum of the constant offset, the drifts (in ppm since their start) and the strobes in ``clock``.
+    """
     frozen_since = clock.get("frozen_since")
     running_until = t if frozen_since is None else min(t, float(frozen_since))
     offset_s = float(clock.get("offset_s") or 0.0)
     offset_s += sum(max(0.0, running_until - since) * ppm * 1e-6 for since, ppm in clock.get("drifts") or ())
     for since, amplitude, half_period_s in clock.get("strobes") or ():
-        if int(max(0.0, running_until - since) / half_period_s + 1e-9) % 2:  # an odd half period
+        # The epsilon keeps rounding errors from losing a half period: 0.3 / 0.1 is just below 3.
+        half_periods = int(max(0.0, running_until - since) / half_period_s + 1e-9)
+        if half_periods % 2:  # a strobe adds its amplitude in every second half period
             offset_s += amplitude
     # A frozen clock falls behind by the time since it froze.
     return float(offset_s - (t - running_until))

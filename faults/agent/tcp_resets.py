@@ -94,7 +94,8 @@ def read_pairs(raw: Mapping[str, Any], known: Iterable[str]) -> set[Pair]:
 def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[str]) -> ResetResult:
     """Destroy the existing connections between each pair of nodes. New connections are allowed.
 
-    Only sockets of the nodes in ``own`` are destroyed. The agents of other hosts destroy theirs.
+    ``places`` has each node's namespace and addresses. Only sockets of the local nodes (``own``) are
+    destroyed; the agents of other hosts destroy theirs.
     """
     node_by_address = {
         address: name
@@ -122,7 +123,9 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
                 _destroy(diag_sockets[endpoint.node], endpoint)
             except OSError as problem:
                 text = f"{endpoint.node}: {_describe_error(problem)}"
-                problems += [] if text in problems else [text]
+                if text not in problems:
+                    problems.append(text)
+        # List the sockets again to verify the reset. Both endpoints of a connection have the same ``key``.
         still_open = {
             candidate
             for name, diag_socket in diag_sockets.items()
@@ -134,10 +137,10 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
     surviving = {endpoint.key for endpoint in endpoints if endpoint in still_open}
     affected_pairs = sorted({_node_pair(endpoint, node_by_address) for endpoint in endpoints})
     return ResetResult(
-        [list(pair) for pair in affected_pairs],
-        len({candidate.key for candidate in endpoints} - surviving),
-        len(surviving),
-        problems,
+        pairs=[list(pair) for pair in affected_pairs],
+        destroyed=len({candidate.key for candidate in endpoints} - surviving),
+        left=len(surviving),
+        problems=problems,
     )
 
 
@@ -159,9 +162,10 @@ def _open_diag_socket(location: Location) -> Netlink:
 
 
 def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, str]) -> list[ConnectionEnd]:
-    """List a node's endpoints of connections to known nodes."""
+    """List a node's open TCP sockets that are connected to known nodes, through a sock_diag dump."""
     endpoints = []
     for family in (socket.AF_INET, socket.AF_INET6):
+        # ``_OPEN`` selects the TCP states that can carry data. A dump takes an empty 48-byte socket ID.
         request = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OPEN) + bytes(48)
         for reply in diag_socket.ask(_BY_FAMILY, DUMP, request):
             # Byte 0 is the address family. The socket ID has both ports, then both 16-byte addresses.

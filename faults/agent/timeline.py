@@ -133,7 +133,10 @@ class Timeline:
         return renewed_at + seconds
 
     def heal(self, key: str, done: Callable[[list[str]], None]) -> None:
-        """Remove all active and scheduled conditions. Pass undo failures to ``done``."""
+        """Remove all active and scheduled conditions. Pass undo failures to ``done``.
+
+        ``key`` labels the healing change in its event.
+        """
         self._schedule.clear()
         self._arm_timer()
         # Only the runner could roll back a replaceable node, and it may be gone.
@@ -142,21 +145,15 @@ class Timeline:
             for node in self._nodes.all.values()
             if node.spec.replaceable and node.version
         }
+        healthy_state = {"versions": current_versions} if current_versions else {}
         self._begin(
-            Change(
-                self._schedule.generation,
-                now(),
-                key,
-                {"versions": current_versions} if current_versions else {},
-                (),
-            ),
-            done,
+            Change(self._schedule.generation, at=now(), key=key, state=healthy_state, events=()), done
         )
 
     def exclude_nodes(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
         """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""
         self._schedule.exclude_nodes(names)
-        current = Change(self._schedule.generation, now(), "leave", self._state, ())
+        current = Change(self._schedule.generation, at=now(), key="leave", state=self._state, events=())
         self._begin(without_nodes(current, names), done)
 
     def close(self) -> None:
@@ -195,6 +192,7 @@ class Timeline:
         Link conditions count only if the node has ``moved`` to a new namespace or address.
         """
         state = self._state
+        # Link sections (``OF_LINKS``) list groups of nodes under ``blocks``. The others are keyed by node.
         if any(
             name in section
             for part, section in state.items()
@@ -216,11 +214,12 @@ class Timeline:
         state = raw.get("state") or {}
         status, cuts = state.get("status") or {}, desired_partitions.read(state)
         events = raw.get("events") or ()
+        # The sections ``status`` and ``clocks`` are keyed by node name.
         self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
         self._require_nodes_or_peers(cuts.names())
         for name, node_status in status.items():
             check_operations(self._nodes[name], node_status.get("disk", ()))
-            signal_number(node_status.get("signal", "kill"))
+            signal_number(node_status.get("signal", "kill"))  # raises ValueError for an unknown signal
             if node_status["is"] not in (DOWN, PAUSED):
                 raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
         # Before a node's disk is wiped or damaged, note which files it writes outside its data folder.
@@ -230,7 +229,7 @@ class Timeline:
         self._check_versions(state.get("versions") or {})
         for event in events:
             if event["do"] == "reset":
-                read_pairs(event["pairs"], self._nodes.places)
+                read_pairs(event["pairs"], self._nodes.places)  # called only to validate the pairs
                 continue
             self.require_nodes(event["nodes"])
             if event["do"] not in ("restart", "start"):
@@ -292,9 +291,12 @@ class Timeline:
         self._arm_timer()
 
     def _begin(self, change: Change, done: Callable[[list[str]], None]) -> None:
-        """Apply a change in this order: cuts, reconcilers, resets, processes, clocks, node starts."""
+        """Apply a change in this order: cuts, reconcilers, resets, processes, clocks, node starts.
+
+        The reconcilers and the clocks finish asynchronously. ``done`` then receives all error messages.
+        """
         began_at = now()
-        since = change.at if change.at > 0 else began_at
+        since = change.at if change.at > 0 else began_at  # a scheduled time of 0 means "immediately"
         problems = self._apply_cuts(change)
         pending = 2  # one completion for all reconcilers, and one for the clocks
 
@@ -321,7 +323,7 @@ class Timeline:
         for event in change.events:
             if event["do"] == "start":
                 for name in event["nodes"]:
-                    self._nodes.start(name, "first")
+                    self._nodes.start(name, why="first")
 
     def _desired_states(self, state: Mapping[str, Any]) -> dict[str, DesiredState]:
         """Extract the desired process states. A node's initial version is normalised to None."""
@@ -331,23 +333,30 @@ class Timeline:
             fields, version = status.get(name, {}), versions.get(name)
             new_version = None if version == self._nodes[name].spec.version else version
             desired[name] = DesiredState(
-                fields.get("is", RUNNING),
-                fields.get("signal", "kill"),
-                bool(fields.get("wipe")),
-                new_version,
-                fields.get("disk", ()),
+                status=fields.get("is", RUNNING),
+                signal=fields.get("signal", "kill"),
+                wipe=bool(fields.get("wipe")),
+                version=new_version,
+                disk=fields.get("disk", ()),
             )
         return desired
 
     def _reset(self, event: Mapping[str, Any]) -> list[str]:
-        """Reset connections and return error messages."""
+        """Reset the TCP connections that a ``reset`` event names, and return error messages.
+
+        The emitted event counts the connections that were ``destroyed``, and those that survived (``left``).
+        """
         locations = self._nodes.places
         result = reset(locations, read_pairs(event["pairs"], locations), own=self._nodes.all)
         self._emit("reset", pairs=result.pairs, destroyed=result.destroyed, left=result.left)
         return [f"reset: {text}" for text in result.problems]
 
     def _apply_sections(self, change: Change, since: float, done: Callable[[list[str]], None]) -> None:
-        """Apply each changed state section, then call ``done`` once with all error messages."""
+        """Apply each changed state section, then call ``done`` once with all error messages.
+
+        Each reconciler applies (``hold``) one section, whose key is its ``part``. ``since`` is the time at
+        which the change was due.
+        """
         changed = [
             candidate
             for candidate in self._reconcilers
@@ -360,6 +369,7 @@ class Timeline:
             nonlocal pending
             problems.extend(section_problems)
             pending -= 1
+            # Periods in which the previous fault was not in effect end with that fault.
             self._lapses[reconciler.part].end_all(now())
             self._lapses[reconciler.part].mark_applied(now())
             if not pending:
@@ -434,10 +444,15 @@ class Timeline:
             damage = self._cuts.check()
         except OSError as problem:
             damage = f"the partition rules cannot be read back: {problem}"
+        # Damage to the rules concerns the whole host, so it is recorded under the node name None.
         self._lapses[_CUTS].record_check({None: damage} if damage else {}, instant)
 
     def _check_processes(self) -> None:
-        """Record a lapse for each node that should be down or paused but has a running process."""
+        """Record a lapse for each node that should be down or paused but has a running process.
+
+        A lapse is a period in which a fault was not in effect. It cannot start before the node reached its
+        desired state (``settled_at``).
+        """
         checked_at = now()
         # Skip nodes that are in transition: those with a task in progress, and those that are starting.
         watched = [
@@ -460,11 +475,14 @@ class Timeline:
             self._lapses[status].record_check(reasons, checked_at, settled_at)
 
     def _runs_despite_fault(self, node: Node, member: Member) -> bool:
-        """Return whether a process runs despite a fault. New processes are handled separately."""
-        new = self._nodes.is_new(node, member)
+        """Return whether a process still runs although its node should be down or paused.
+
+        A process that appeared since the last scan does not count: the node tracker applies the fault to it.
+        """
+        is_new = self._nodes.is_new(node, member)
         if node.want.status == DOWN:
-            return not new
-        return not (member.stopped or member.exiting or new)
+            return not is_new
+        return not (member.stopped or member.exiting or is_new)
 
     def _end_lapses(self, desired: Mapping[str, DesiredState]) -> None:
         """Close the open reports of ineffective faults for conditions that are no longer active."""

@@ -32,7 +32,9 @@ def start_ticks(pid: int) -> int:
             stat = file.read(1024)
     except OSError:
         return 0
-    return int(stat[stat.rindex(b")") + 2 :].split()[19])  # the starttime field
+    # The command name is in parentheses, and may itself contain spaces and parentheses.
+    fields_after_name = stat[stat.rindex(b")") + 2 :].split()
+    return int(fields_after_name[19])  # the starttime field
 
 
 def same_process(record: Mapping[str, Any]) -> bool:
@@ -42,7 +44,8 @@ def same_process(record: Mapping[str, Any]) -> bool:
 
 def read_open(folder: str) -> list[Record]:
     """Return a directory's open records, oldest first. Ignore a missing file and partial lines."""
-    return list(_read(os.path.join(folder, FILE))[0].values())
+    records_by_number, _, _ = _read(os.path.join(folder, FILE))
+    return list(records_by_number.values())
 
 
 class UndoLog:
@@ -53,6 +56,7 @@ class UndoLog:
     """
 
     def __init__(self, folder: str | None, kinds: Collection[str] | None = None) -> None:
+        """Open the log in ``folder``, load its open records, and cut off a partially written last line."""
         self._path = os.path.join(folder, FILE) if folder is not None else None
         self._kinds = kinds
         self.holder: Mapping[str, Any] | None = None
@@ -74,13 +78,14 @@ class UndoLog:
     def record_undo(self, what: str, **fields: Any) -> int:
         """Record a change before it is made, and return the record's number.
 
-        Raises OSError if the write fails, as on a full disk. The caller must then not make the change.
+        ``what`` is the kind of change; the number is 0 if this log skips that kind. Raises OSError if the
+        write fails, as on a full disk. The caller must then not make the change.
         """
         if not self.takes(what):
             return 0
         record = {"n": self._last_number + 1, "what": what, **fields}
         if self.holder:
-            record["of"] = self.holder
+            record["of"] = self.holder  # the run that owns the record
         self._append(_encode_line(record))
         self._last_number += 1
         self._records[self._last_number] = record
@@ -96,7 +101,7 @@ class UndoLog:
             if self._closed_count > _MAX_CLOSED:
                 self._compact()
             else:
-                self._append(b"")
+                self._append(b"")  # writes only the pending ``done`` entries
 
     def open(self) -> list[Record]:
         """Return the open records, oldest first."""

@@ -31,21 +31,23 @@ class ClockCondition(OnNodes, key="clocks"):
 
     def __or__(self, other: ClockCondition) -> ClockCondition:
         """Add both skews. The earliest freeze wins."""
-        # Offsets are summed to the nanosecond, so that the order of the sum makes no difference.
-        frozen = [f for f in (self.frozen_since, other.frozen_since) if f is not None]
+        freeze_times = [since for since in (self.frozen_since, other.frozen_since) if since is not None]
         return ClockCondition(
-            round(self.offset_s + other.offset_s, 9),
-            tuple(sorted(self.drifts + other.drifts)),
-            tuple(sorted(self.strobes + other.strobes)),
-            min(frozen) if frozen else None,
+            # Offsets are summed to the nanosecond, so that the order of the sum makes no difference.
+            offset_s=round(self.offset_s + other.offset_s, 9),
+            drifts=tuple(sorted(self.drifts + other.drifts)),
+            strobes=tuple(sorted(self.strobes + other.strobes)),
+            frozen_since=min(freeze_times) if freeze_times else None,
         )
 
     def error_at(self, t: float) -> float:
         """Return the seconds by which the node's clock is ahead at timeline time ``t``."""
-        until = t if self.frozen_since is None else min(t, self.frozen_since)
+        until = t if self.frozen_since is None else min(t, self.frozen_since)  # a freeze stops all changes
         error = self.offset_s + sum(max(0.0, until - since) * ppm * 1e-6 for since, ppm in self.drifts)
         for since, amplitude, half_period in self.strobes:
-            if int(max(0.0, until - since) / half_period + 1e-9) % 2:  # 1.0 // 0.1 is 9, so add an epsilon
+            # The epsilon keeps rounding errors from losing a half period: 0.3 / 0.1 is just below 3.
+            half_periods = int(max(0.0, until - since) / half_period + 1e-9)
+            if half_periods % 2:  # a strobe adds its amplitude in every second half period
                 error += amplitude
         # A frozen clock falls behind by the time since it froze.
         return error - (t - until)
@@ -55,7 +57,8 @@ class ClockCondition(OnNodes, key="clocks"):
         strobes = (*self.strobes, *other.strobes)
         first_jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
         # Sample both ends and each strobe's first jump. The hour bounds an interval that has no end.
-        last_time = min(end, max([start, *first_jumps]) + 3600) - EPSILON_S
+        horizon = max([start, *first_jumps]) + 3600
+        last_time = min(end, horizon) - EPSILON_S  # ``end`` itself is outside the interval
         times = [t for t in (start, last_time, *first_jumps) if start <= t <= last_time]
         return any(abs(self.error_at(t) - other.error_at(t)) >= EPSILON_S for t in times)
 

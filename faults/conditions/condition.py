@@ -27,6 +27,7 @@ class Condition:
     """The key of this kind's section in a state (see *state* in the agent protocol)."""
 
     def __init_subclass__(cls, key: str = "", **rest: Any) -> None:
+        """Register a subclass that declares a ``key``. Raises TypeError if another module has taken it."""
         super().__init_subclass__(**rest)
         if key:
             if key in _kinds and _kinds[key].__module__ != cls.__module__:
@@ -97,6 +98,7 @@ def kinds() -> Mapping[str, type[Condition]]:
     """Import this package's modules and return all condition kinds by key."""
     import_all("faults.conditions")
     order = {key: position for position, key in enumerate(KEY_ORDER)}
+    # The keys in ``KEY_ORDER`` come first, and the others follow alphabetically.
     return MappingProxyType(
         dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(KEY_ORDER)), kind[0])))
     )

@@ -48,4 +48,8 @@ Amount = TypeVar("Amount", int, float)
 
 def _min_limit(a: Amount | None, b: Amount | None) -> Amount | None:
     """Return the lower of two limits, where None means unlimited."""
-    return b if a is None else a if b is None else min(a, b)
+    if a is None:
+        return b
+    if b is None:
+        return a
+    return min(a, b)

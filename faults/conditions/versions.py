@@ -17,7 +17,7 @@ class Version(OnNodes, key="versions"):
     name: str = ""
 
     def __or__(self, other: Version) -> Version:
-        """Take the later version. The planner rejects simultaneous upgrades."""
+        """Take the version ``other``, unless it is empty. The planner rejects simultaneous upgrades."""
         return other or self
 
     def describe(self) -> str:

@@ -49,10 +49,12 @@ class AttachedNodes:
         missing: list[str] = []
         try:
             for raw in described:
-                node = self._parse_node(raw, {*self._nodes.all, *(other.name for other in new_nodes)})
+                taken_names = {*self._nodes.all, *(other.name for other in new_nodes)}
+                node = self._parse_node(raw, taken_names)
                 new_nodes.append(node)
                 try:
-                    if not node.absent or "pod" in raw.get("find", ()):  # a waiting pod has its sandbox
+                    # A node that was not created yet has nothing to locate, except for a pod's sandbox.
+                    if not node.absent or "pod" in raw.get("find", ()):
                         self._locate(node)
                 except NotFound as problem:
                     missing.append(f"{node.name}: {problem}")
@@ -62,7 +64,7 @@ class AttachedNodes:
             self._reject_duplicates([*self._nodes.all.values(), *new_nodes])
             if claim:
                 claim([*self.places(), *map(_location, new_nodes)])
-        except BaseException:
+        except BaseException:  # close the namespaces that were opened, and restore the ``shared`` marks
             for node in new_nodes:
                 _location(node).leave()
             self.update_sharing()
@@ -101,16 +103,22 @@ class AttachedNodes:
         location = _location(node)
         # The cgroup's name is the container's ID, or has the form "docker-ID.scope".
         former_container_id = os.path.basename(location.group or "").rpartition("-")[2].partition(".")[0]
+        # Only the engine's own log file, whose path contains that ID, moves with the container.
         if former_container_id and former_container_id in (node.spec.log or ""):
+            container_name = location.what.value
             with contextlib.suppress(LookupError):
-                node.spec = node.spec._replace(log=look_up(location.what.value).log)
+                node.spec = node.spec._replace(log=look_up(container_name).log)
 
     def update_sharing(self) -> bool:
         """Recompute which nodes share a namespace and return whether that changed."""
         return self._mark_shared(self._nodes.all.values())
 
     def _mark_shared(self, nodes: Iterable[Node]) -> bool:
-        """Mark each node whose namespace the host or another node uses; return whether any mark changed."""
+        """Mark each node whose namespace the host or another node uses; return whether any mark changed.
+
+        Only discovered nodes (``place.found``) are considered. One that has no namespace now (``away``) is
+        marked as not shared, which does not count as a change.
+        """
         locations = [_location(node) for node in nodes if node.place.found]
         nodes_per_namespace: dict[int, int] = {}
         for location in locations:
@@ -147,12 +155,10 @@ class AttachedNodes:
         )
         node = Node(spec, location)
         # Only a node whose container the runner can replace may be absent or have a running version.
-        node.absent, node.version = (
-            spec.replaceable and bool(raw.get("absent")),
-            (string_field(raw, "running") or spec.version) if spec.replaceable else None,
-        )
-        # A present node counts as started. ``nothing`` suspends discovery.
-        node.begun, location.nothing = not node.absent, undiscoverable
+        node.absent = spec.replaceable and bool(raw.get("absent"))
+        node.version = (string_field(raw, "running") or spec.version) if spec.replaceable else None
+        node.begun = not node.absent  # a present node counts as started
+        location.nothing = undiscoverable  # this suspends discovery
         if node.absent:
             location.addresses = (_placeholder_address(spec.name),)
         # A node is restarted by the agent (``run``), by a host command (``back``) or by its supervisor.
@@ -160,6 +166,7 @@ class AttachedNodes:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
             )
+        # ``revival`` holds what is needed to restart the node after a kill, even if the agent dies.
         if spec.back:
             node.revival = RestartRecord(self._undo, location, {"back": list(spec.back)})
         elif spec.run:
@@ -170,6 +177,7 @@ class AttachedNodes:
     def _locate(self, node: Node) -> None:
         """Find a node's processes, namespace and addresses. Raises NotFound or ValueError."""
         location = _location(node)
+        # ``location.what`` is the discovery method and its argument (``value``), such as a pid file's path.
         try:
             location.update(find(location.what, self._excluded))
         except ValueError as problem:
@@ -187,13 +195,16 @@ class AttachedNodes:
     def _reject_duplicates(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
         name_by_identity: dict[Any, str] = {}
-        for node in (node for node in nodes if not node.absent):
+        for node in nodes:
+            if node.absent:
+                continue
             location = _location(node)
             if location.shared and location.main is None:
                 raise ValueError(
                     f"{node.name}: its network namespace is shared, so 'netns' does not identify its "
                     "processes; find it by pidfile, cgroup, unit or command"
                 )
+            # A node is identified by its cgroup, else by its main process, else by its network namespace.
             identity = location.group or (location.main.pid if location.main else location.inode)
             if identity in name_by_identity:
                 raise ValueError(f"{name_by_identity[identity]} and {node.name} are the same processes")
@@ -202,8 +213,10 @@ class AttachedNodes:
 
     def _reject_shared_processes(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if nodes have a process in common, as when one descends from another."""
+        if len(nodes) < 2:
+            return
         owner: dict[int, str] = {}
-        for name, members in (self._nodes.members(nodes) if len(nodes) > 1 else {}).items():
+        for name, members in self._nodes.members(nodes).items():
             for member in members:
                 if member.pid in owner:
                     conflict = f"{owner[member.pid]} and {name} have process {member.pid} ({member.comm})"
@@ -223,7 +236,7 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
         settings = look_up(name)
     except LookupError:
         return {}  # reported later, together with the other missing nodes
-    if settings.passing:
+    if settings.passing:  # it was started with --rm
         reason = f"the container {name} is removed when it exits, so it cannot be restarted"
         raise ValueError(f"{raw['name']}: {reason}: start it without --rm")
     return {**stop_start_commands(settings, name), "log": raw.get("log") or settings.log}
@@ -237,7 +250,8 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     if not isinstance(unit := raw["find"].get("unit"), str):
         return {}
     commands = unit_commands(unit)
-    return {"state": commands["state"]} if any(map(raw.get, ("run", "back", "supervised"))) else commands
+    has_own_start_method = any(map(raw.get, ("run", "back", "supervised")))
+    return {"state": commands["state"]} if has_own_start_method else commands
 
 
 def _location(node: Node) -> NodeLocation:
@@ -258,6 +272,7 @@ def _own_namespaces() -> set[int]:
 def _placeholder_address(name: str) -> str:
     """Return an address for a node that has never run. It is a loopback address, so probes reach no host."""
     name_hash = zlib.crc32(name.encode())
+    # The hash selects an address in 127.128.0.0/9, away from 127.0.0.1. The last byte is never 255.
     return f"127.{128 | name_hash >> 16 & 127}.{name_hash >> 8 & 255}.{name_hash & 254}"
 
 

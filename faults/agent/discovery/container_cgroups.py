@@ -67,7 +67,11 @@ def _hierarchy_root() -> str:
 
 
 def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:
-    """List the processes in a container's or pod's cgroup, except the runtime's set-up processes."""
+    """List the processes in a container's or pod's cgroup, except the runtime's set-up processes.
+
+    ``way`` is ``CONTAINER`` or ``POD``. A pod's oldest process is returned separately if it is the sandbox
+    (``pause``).
+    """
     members = [
         member for pid in pids_in(folder) if (member := read(pid, foreign)) and not _is_runtime_init(member)
     ]
@@ -79,6 +83,7 @@ def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> Co
 
 def _is_runtime_init(member: Member) -> bool:
     """Return whether this is ``runc init``, which joins the cgroup while still in the host's namespaces."""
+    # Once it has renamed itself, its name suffices. Before that, only its command line identifies it.
     if not _UNNAMED_INIT.fullmatch(member.comm):
         return member.comm.startswith(RUNTIME_INIT_PREFIX)
     try:

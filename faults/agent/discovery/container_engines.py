@@ -51,7 +51,7 @@ def look_up(name: str) -> ContainerInfo:
             if result.returncode == 0:
                 return _parse_inspection(json.loads(result.stdout)[0], client)
             errors.append(f"{engine}: {_last_line(result.stderr)}")
-        except FileNotFoundError:
+        except FileNotFoundError:  # this engine is not installed
             continue
         except (OSError, subprocess.TimeoutExpired, ValueError, LookupError) as problem:
             errors.append(f"{engine}: {problem}")
@@ -84,9 +84,11 @@ def _endpoint(engine: str) -> list[str]:
 
 
 def _parse_inspection(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
+    """Extract a container's ID, log path and ``--rm`` flag from the output of ``container inspect``."""
     config = raw.get("HostConfig") or {}
     log = raw.get("LogPath") or (config.get("LogConfig") or {}).get("Path")
-    return ContainerInfo(str(raw["Id"]), client, log or None, bool(config.get("AutoRemove")))
+    is_auto_removed = bool(config.get("AutoRemove"))
+    return ContainerInfo(str(raw["Id"]), client, log=log or None, passing=is_auto_removed)
 
 
 def _last_line(output: bytes) -> str:

@@ -22,6 +22,7 @@ class CommandRun:
     """
 
     def __init__(self, argv: Sequence[str]) -> None:
+        """Start the command on the host, with its stdout and stderr captured in an in-memory file."""
         self._argv = argv
         self._output_fd = syscalls.memfd_create("said")
         host_pid = host_ancestor()
@@ -40,7 +41,7 @@ class CommandRun:
         """Reap the command and return an error message, or None if it succeeded."""
         exit_code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
         os.close(self.pidfd)
-        spawn_error = result_of(self._child.status)
+        spawn_error = result_of(self._child.status)  # ``status`` is the pipe that reports a failed start
         os.close(self._child.status)
         lines = os.pread(self._output_fd, _MAX_OUTPUT_BYTES, 0).decode(errors="replace").strip().splitlines()
         os.close(self._output_fd)

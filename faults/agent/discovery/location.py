@@ -71,6 +71,10 @@ class NodeLocation:
     def __init__(
         self, name: str, what: Description, *, ports: Ports = _NO_PORTS, addresses: Sequence[str] = ()
     ) -> None:
+        """Create a location that is not discovered yet.
+
+        ``what`` is the discovery method and its argument. Any ``addresses`` replace the discovered ones.
+        """
         self.name = name
         self.what = what
         self.nothing = False
@@ -146,8 +150,12 @@ class NodeLocation:
         self._related_pids, self.doubts = {}, 0
 
     def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
-        """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
-        # Discovery is suspended until the node has a replacement.
+        """Discover the node's processes, falling back on its last main process if that still runs.
+
+        Returns None if the node is absent. ``foreign`` has the processes that never belong to a node. Raises
+        ValueError as ``find`` does.
+        """
+        # ``nothing``: the node was removed, and discovery is suspended until it has a replacement.
         if self.nothing:
             return None
         running_main = self._running_main(foreign)
@@ -173,15 +181,18 @@ class NodeLocation:
         systemd or the container engine is queried only if that cgroup is empty, at most every
         ``_QUERY_INTERVAL_S``.
         """
-        if self.group is None:
+        method, cgroup = self.what.way, self.group
+        if cgroup is None:
             return find(self.what, foreign)
         try:
-            if self.contained:
-                return find_in(self.what.way, self.group, foreign)
-            if self.what.way == "unit":
-                return find(Description("cgroup", self.group), foreign)
+            if self.contained:  # a container or pod
+                return find_in(method, cgroup, foreign)
+            if method == "unit":
+                return find(Description("cgroup", cgroup), foreign)
         except NotFound:
-            if not (self.named or self.what.way == "unit") or monotonic() < self._next_query_at:
+            # Only a container name or a systemd unit can come to refer to another cgroup.
+            may_have_new_cgroup = self.named or method == "unit"
+            if not may_have_new_cgroup or monotonic() < self._next_query_at:
                 raise
             self._next_query_at = monotonic() + _QUERY_INTERVAL_S
         return find(self.what, foreign)
@@ -189,11 +200,14 @@ class NodeLocation:
     def record_start(self, pid: int) -> None:
         """Record a process that the agent has started as the node's main process."""
         started = start_ticks(pid)  # read() would skip it while it is still in the agent's session
-        self.main = Member(pid, "R", "", started, os.getpid())
+        self.main = Member(pid, state="R", comm="", started=started, parent=os.getpid())
         self._related_pids[pid] = started
 
     def update(self, found: FoundProcesses) -> bool:
-        """Update the location from ``found``; return whether the namespace changed. Raises OSError."""
+        """Store a discovery result, and return whether the network namespace changed. Raises OSError.
+
+        A new namespace is opened, with a netlink socket inside it, before the previous one is released.
+        """
         self.main = found.main
         self.group, self.sandbox = found.group or self.group, found.sandbox
         if found.main:
@@ -203,6 +217,7 @@ class NodeLocation:
             return False
         fd = os.open(found.namespace, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         try:
+            # All namespace files are on one file system, nsfs.
             if os.fstat(fd).st_dev != os.stat("/proc/self/ns/net").st_dev:
                 raise OSError(f"{found.namespace} is not a network namespace")
             with in_namespace(fd):
@@ -226,10 +241,8 @@ class NodeLocation:
             )
             return False
         # ``beside`` holds the link-local addresses.
-        if (not global_addresses and not link_local) or (global_addresses, link_local) == (
-            self.addresses,
-            self.beside,
-        ):
+        is_unchanged = (global_addresses, link_local) == (self.addresses, self.beside)
+        if is_unchanged or not (global_addresses or link_local):
             return False
         self.addresses, self.beside = global_addresses or self.addresses, link_local
         return True
@@ -251,7 +264,7 @@ class NodeLocation:
         They are the members of its cgroup if it has one. Otherwise they are its main process and all known
         descendants, taken from the process table ``everybody``.
         """
-        if self.contained:
+        if self.contained:  # a container or pod; ``group`` is its cgroup
             container_members = inside_of(self.what.way, self.group, foreign).members if self.group else []
             if self.what.way == POD:
                 self.containers.record(container_members)
@@ -259,11 +272,13 @@ class NodeLocation:
         if self.group is not None:
             return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
         processes = everybody()
+        # Keep the known processes that still run. The start time detects a reused pid.
         related = {
             pid: started
             for pid, started in self._related_pids.items()
             if pid in processes and processes[pid].started == started
         }
+        # Add their descendants, one generation at a time.
         found_more = True
         while found_more:
             children = {
@@ -285,7 +300,7 @@ class NodeLocation:
         try:
             return bool(_bind_mounts_of(self.inode))
         except OSError:
-            return True
+            return True  # unknown, so assume that the namespace persists
 
 
 @functools.cache
@@ -303,12 +318,12 @@ def _read_addresses(netlink: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]
         family, _, _, scope = struct.unpack_from("=BBBB", body)
         if family not in _SCOPES or scope not in _SCOPES[family]:
             continue
-        fields = dict(each(body[8:]))
+        fields = dict(each(body[8:]))  # attribute type → value
         packed = fields.get(_LOCAL) or fields.get(_ADDRESS)
         if packed:
             by_scope[scope][socket.inet_ntop(family, packed)] = None
-    in_order = sorted(by_scope[_SCOPE_GLOBAL], key=lambda address: ":" in address)
-    return tuple(in_order), tuple(by_scope[_SCOPE_LINK])
+    ipv4_first = sorted(by_scope[_SCOPE_GLOBAL], key=lambda address: ":" in address)
+    return tuple(ipv4_first), tuple(by_scope[_SCOPE_LINK])
 
 
 def pack_address(address: str) -> bytes:

@@ -73,7 +73,11 @@ def read_description(raw: Mapping[str, Any]) -> Description:
 
 
 def find(what: Description, foreign: ExcludedProcesses) -> FoundProcesses:
-    """Discover a node. Raises NotFound, or ValueError if the description is invalid or ambiguous."""
+    """Discover a node's processes with the method (``way``) and argument (``value``) in ``what``.
+
+    ``foreign`` has the processes that never belong to a node. Raises NotFound, or ValueError if the
+    description is invalid or ambiguous.
+    """
     return _FINDERS[what.way](what.value, foreign)
 
 
@@ -224,7 +228,10 @@ def _find_container_or_pod(method: str, name: str, excluded: ExcludedProcesses) 
 
 
 def find_in(way: str, folder: str, foreign: ExcludedProcesses) -> FoundProcesses:
-    """Rediscover a container or pod from its known cgroup. Raises NotFound if that is empty."""
+    """Rediscover a container or pod from its known cgroup, ``folder``. Raises NotFound if that is empty.
+
+    ``way`` is ``CONTAINER`` or ``POD``. The oldest process other than a pod's sandbox is the main one.
+    """
     members, sandbox = container_processes(way, folder, foreign)
     if not members and not sandbox:
         raise NotFound(f"no process runs in the {way} of {folder}")

@@ -33,29 +33,37 @@ class PodContainers:
 
     def record(self, members: Sequence[Member]) -> None:
         """Identify the containers of new processes."""
+        # Exited processes are remembered for a while. Forget the oldest ones once there are too many.
         if len(self._processes) > len(members) + _MAX_EXITED:
             alive = {member.pid for member in members}
             for pid in [pid for pid in self._processes if pid not in alive][: _MAX_EXITED // 2]:
                 del self._processes[pid]
         for member in members:
             # A different start time means that the process is new, even if its pid is known.
-            if self._processes.get(member.pid, (None,))[0] != member.started:
+            recorded = self._processes.get(member.pid)  # (start time, container)
+            if recorded is None or recorded[0] != member.started:
                 self._processes.pop(member.pid, None)
                 if container := self._identify(member.pid):
                     self._processes[member.pid] = member.started, container
 
     def is_in(self, pid: int, name: str) -> bool:
         """Check whether a process is in this container, or in one whose name is unknown."""
-        return pid in self._processes and self._processes[pid][1].name in (name, "")
+        if pid not in self._processes:
+            return False
+        _, container = self._processes[pid]
+        return container.name in (name, "")
 
     def take_unreported(self, pids: Iterable[int]) -> set[PodContainer]:
-        """Return the containers of these processes, each container only once."""
+        """Return the containers of these processes that no earlier call has returned."""
         containers = {self._processes[pid][1] for pid in pids if pid in self._processes} - self._reported
         self._reported |= containers
         return containers
 
     def _identify(self, pid: int) -> PodContainer | None:
-        """Return a process's container, or None if the process is exiting."""
+        """Return a process's container, or None if the process is exiting.
+
+        The ID is in its cgroup path, and the name in the path of the termination log that the kubelet mounts.
+        """
         try:
             container_id = _first_match(_ID, f"/proc/{pid}/cgroup")
             name = self._names.get(container_id) or _first_match(_TERMINATION_LOG, f"/proc/{pid}/mountinfo")

@@ -21,10 +21,11 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
     if node.replacement is not None:
         return True
     version = node.want.version or node.spec.version
-    if not node.spec.replaceable or not (node.absent or node.wipe_due is not None or version != node.version):
+    needs_new_container = node.absent or node.wipe_due is not None or version != node.version
+    if not node.spec.replaceable or not needs_new_container:
         return False
     node.replacement = PendingReplacement(version, node.wipe_due, resume)
-    node.expected = True  # a supervisor may have restarted the old container
+    node.expected = True  # an exit is no crash now: a supervisor may have restarted the old container
     emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None, done=False)
     node.wipe_due = None
     return True
@@ -33,8 +34,10 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
 def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
     """Kill processes of the old container if its restart policy has revived it during a replacement."""
     # This applies only during the replacement of a node that has a restart command (``back``).
-    for pid in pids if node.replacement is not None and node.spec.back else ():
-        node.released_at = now()
+    if node.replacement is None or not node.spec.back:
+        return
+    for pid in pids:
+        node.released_at = now()  # so that the exit does not count as a crash
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
 
@@ -52,10 +55,10 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
     emit("replace", node=node.name, version=pending.version, wipe=pending.wiped_at is not None, done=True)
     if pending.wiped_at is not None:
         emit("wiped", node=node.name, gone=gone, why=why, at=pending.wiped_at)
-    node.released_at = now()
+    node.released_at = now()  # so that exits of the old container's processes do not count as crashes
     # Do not start a node that must be down or is being terminated.
     if not node.unwanted:
-        node.expected = False
+        node.expected = False  # from now on, an exit is unexpected again
         pending.resume()
 
 

@@ -59,11 +59,13 @@ def run_restart_command(
     def await_process() -> None:
         """Wait for the node's process after the command has run, and watch for an early exit."""
         overdue_timer.cancel()
-        if node.restart_offset is not None:  # ``back`` has reset the counter; a pending restart may follow
+        # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen. The
+        # command has reset that counter to 0, and a restart that was still pending may raise it to 1.
+        if node.restart_offset is not None:
             node.restart_offset = int(state_before_start.status != "exited") - exit_count
         loop.after(_APPEAR_TIMEOUT_S, partial(finish, "none of its processes appeared"))
         if node.spec.state and crashed:
-            _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
+            _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), delay_s=_POLL_S)
 
     def after_failure(error: str, state: SupervisorState) -> bool:
         """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes.
@@ -77,10 +79,11 @@ def run_restart_command(
         return True
 
     def on_command_ended(error: str | None) -> None:
+        """Wait for the process. After an error, first query the supervisor, if it has a ``state`` command."""
         if not error:
             await_process()
         elif node.spec.state:
-            _poll_state(loop, node, awaited, partial(after_failure, error), 0.0)
+            _poll_state(loop, node, awaited, partial(after_failure, error), delay_s=0.0)
         else:
             finish(error, CommandFailure)
 
@@ -102,12 +105,12 @@ def run_restart_command(
         return True
 
     start_command = QueuedCommand(
-        node.spec.back, lambda: node.awaited is awaited, on_command_ended, delegate=delegate
+        argv=node.spec.back, wanted=lambda: node.awaited is awaited, ended=on_command_ended, delegate=delegate
     )
     node.awaited = awaited
     overdue_timer = loop.after(_OVERDUE_S, lambda: overdue() if overdue and node.awaited is awaited else None)
     if node.spec.state:
-        _poll_state(loop, node, awaited, start_if_stopped, 0.0)
+        _poll_state(loop, node, awaited, start_if_stopped, delay_s=0.0)
     else:
         _enqueue(loop, node, start_command)
 
@@ -135,7 +138,8 @@ def _poll_state(
 
     def on_state(state: SupervisorState) -> None:
         if node.awaited is awaited and not handle(state):
-            _poll_state(loop, node, awaited, handle, min(max(2 * delay_s, _POLL_S), _MAX_POLL_S))
+            next_delay_s = min(max(2 * delay_s, _POLL_S), _MAX_POLL_S)
+            _poll_state(loop, node, awaited, handle, next_delay_s)
 
     loop.after(delay_s, partial(read_state, loop, node, on_state, lambda: node.awaited is awaited))
 
@@ -147,9 +151,12 @@ def read_state(
     is_wanted: Callable[[], bool] = lambda: True,
 ) -> None:
     """Queue the node's ``state`` command, and pass its result to ``received``."""
-    output = [""]
+    output = [""]  # a successful command appends its last line; a failure gives an empty state
     command = QueuedCommand(
-        node.spec.state, is_wanted, lambda _: received(parse_state(output[-1])), output.append
+        argv=node.spec.state,
+        wanted=is_wanted,
+        ended=lambda _: received(parse_state(output[-1])),
+        printed=output.append,
     )
     _enqueue(loop, node, command)
 
@@ -167,9 +174,10 @@ def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) ->
             )
 
     if node.spec.down:
-        _enqueue(
-            loop, node, QueuedCommand(node.spec.down, lambda: node.want.status == DOWN, on_command_ended)
+        stop_command = QueuedCommand(
+            argv=node.spec.down, wanted=lambda: node.want.status == DOWN, ended=on_command_ended
         )
+        _enqueue(loop, node, stop_command)
 
 
 def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[[], None]) -> None:
@@ -187,7 +195,8 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
             otherwise()
 
     node.awaited = seen
-    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _APPEAR_TIMEOUT_S), on_timeout)
+    last_restart_delay_s = node.supervisor_s or 0.0
+    loop.after(min(_SUPERVISOR_S + 2 * last_restart_delay_s, _APPEAR_TIMEOUT_S), on_timeout)
 
 
 def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
@@ -206,6 +215,7 @@ def _run_next(loop: Loop, node: Node) -> None:
     command = node.orders[0]
 
     def on_exit() -> None:
+        """Reap the host command, pass on its last line of output if it succeeded, and finish it."""
         loop.forget(running.pidfd)
         timeout_timer.cancel()
         error = running.failure()
@@ -220,7 +230,7 @@ def _run_next(loop: Loop, node: Node) -> None:
         node.orders.pop(0)
         _run_next(loop, node)
 
-    if command.delegate:  # the runner limits its time
+    if command.delegate:  # the runner performs the command, and enforces its timeout
         node.delegated, node.is_start_interrupted = finish, False
         command.delegate()
         return
@@ -243,7 +253,7 @@ def is_stopping(node: Node) -> bool:
 
 
 def finish_wait(node: Node, pid: int | None) -> None:
-    """Complete the wait for a node with its new pid, or with None to cancel the wait.
+    """Pass a started node's new pid to its waiting callback (``node.awaited``); None cancels the wait.
 
     A process is ignored while the ``down`` command is running: that command will stop it, and the node would
     stay down permanently.

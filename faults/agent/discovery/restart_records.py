@@ -80,13 +80,16 @@ def identity_of(pid: int) -> Identity:
             _, controllers, path = line.rstrip("\n").split(":", 2)
             folders += _cgroup_folders(controllers, path)
     groups = [int(gid) for gid in status.get("Groups", "").split()]
-    return Identity(int(status["Uid"].split()[1]), int(status["Gid"].split()[1]), groups, folders)
+    # These lines list the real ID first, and the effective ID second.
+    uid, gid = int(status["Uid"].split()[1]), int(status["Gid"].split()[1])
+    return Identity(uid, gid, groups, folders)
 
 
 def _cgroup_folders(controllers: str, path: str) -> list[str]:
     """Resolve a line of /proc/PID/cgroup to a list of one folder; empty for a root or unmounted cgroup."""
     if path == "/":
         return []
+    # A cgroup v2 line has no controllers. A v1 hierarchy is mounted under the names of its controllers.
     mounts = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"]
     if controllers:
         mounts = [
@@ -124,7 +127,7 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
             record["argv"],
             env=record["env"],
             cwd=record["cwd"],
-            stdio=Stdio(None, record["log"], record["log"]),
+            stdio=Stdio(stdin=None, stdout=record["log"], stderr=record["log"]),
             namespace=namespace,
             identity=Identity(**identity) if identity else None,
         )

@@ -35,15 +35,17 @@ def parse_state(line: str) -> SupervisorState:
     status = "exited" if properties.get("ActiveState") in ("inactive", "failed") else "running"
     code_or_signal = _parse_int(properties.get("ExecMainStatus", "")) or 0
     return SupervisorState(
-        "restarting" if properties.get("SubState", "").startswith("auto-restart") else status,
-        -code_or_signal if properties.get("ExecMainCode") in _KILLED else code_or_signal,
-        _parse_int(properties.get("NRestarts", "")),
-        properties.get("ExecMainStartTimestampMonotonic", "").lstrip("0"),
+        status="restarting" if properties.get("SubState", "").startswith("auto-restart") else status,
+        # A fatal signal is reported as a negative exit code.
+        code=-code_or_signal if properties.get("ExecMainCode") in _KILLED else code_or_signal,
+        restarts=_parse_int(properties.get("NRestarts", "")),
+        # The start time identifies the instance. It is 0, and so becomes empty, if there has been none.
+        instance=properties.get("ExecMainStartTimestampMonotonic", "").lstrip("0"),
     )
 
 
 def unit_commands(unit: str) -> dict[str, list[str]]:
-    """Return a systemd unit's ``down``, ``back`` and ``state`` commands."""
+    """Return the commands that stop (``down``), start (``back``) and inspect (``state``) a systemd unit."""
     # ``reset-failed`` clears the start rate limit, which repeated faults reach, and the restart counter.
     start = 'systemctl reset-failed -- "$0" 2>/dev/null; exec systemctl start -- "$0"'
     return {

@@ -68,7 +68,7 @@ class NodeTracker:
         self._is_polling = False
 
     def register(self, node: Node) -> None:
-        """Record the initial processes of a newly attached node."""
+        """Start tracking a newly attached node: record its processes, and watch its main one."""
         if not self._is_polling:
             self._is_polling = True
             self._loop.after(_POLL_S, self._tick)
@@ -87,16 +87,18 @@ class NodeTracker:
         for name, description in wanted.items():
             node, location = self._nodes[name], _location(self._nodes[name])
             # Skip an unchanged description. ``nothing`` means that the node currently has none.
-            if description == (None if location.nothing else location.what):
+            current_description = None if location.nothing else location.what
+            if description == current_description:
                 continue
             self._clocks.leave(node)
             self._nodes.leave(node)
             # A location is ``away`` while it has no network namespace.
-            released += [] if location.away else [node]
+            if not location.away:
+                released.append(node)
             location.reset(description)
             node.known = {}
             self._checked_at.pop(name, None)
-            if node.revival:
+            if node.revival:  # an open undo record for a kill must use the new description
                 node.revival.follow()
         self.poll()
         absent = [node for node in released if node.place.away]
@@ -104,7 +106,7 @@ class NodeTracker:
             self._timeline.follow_locations()
             self.moved()
         for node in absent:
-            self._apply(node, [], "it is gone", moved=True, held=False)
+            self._apply(node, new_members=[], reason="it is gone", moved=True, held=False)
 
     def leave(self, names: Sequence[str], done: Callable[[list[str]], None]) -> None:
         """Hand these nodes over to another host, removing all their local faults.
@@ -116,9 +118,10 @@ class NodeTracker:
         for node in nodes:
             node.begun = False  # a stopped node is restarted on its new host
             if node.revival:
-                node.revival.done()
+                node.revival.done()  # discard the undo record that would restart it on this host
 
         def make_peers(problems: list[str]) -> None:
+            """Release the nodes' processes and namespaces, and list the nodes as remote instead."""
             for node in nodes:
                 location = _location(node)
                 self._nodes.leave(node)
@@ -155,7 +158,11 @@ class NodeTracker:
         )
 
     def poll(self) -> None:
-        """Poll every discovered node once."""
+        """Check every discovered node (``place.found``) for a new location or new processes.
+
+        Active faults are reapplied as needed. The callback ``moved`` runs if a location has changed, or the
+        processes of a node in a shared namespace have.
+        """
         nodes = [polled for polled in self._nodes.all.values() if polled.place.found]
         changes = {polled.name: change for polled in nodes if (change := self._check_location(polled))}
         if self._attached.update_sharing() or any(change.moved for change in changes.values()):
@@ -171,7 +178,10 @@ class NodeTracker:
 
     @staticmethod
     def _shared_namespace_members(nodes: Sequence[Node]) -> list[Mapping[int, int]]:
-        """Return the processes of nodes in shared namespaces, where pids attribute connections."""
+        """Return the known processes (pid → start time) of each node that shares its network namespace.
+
+        The monitor process needs these pids to attribute connections to such nodes.
+        """
         return [node.known for node in nodes if node.place.shared]
 
     # --- namespaces and addresses
@@ -184,6 +194,7 @@ class NodeTracker:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
             processes = self._attached.rediscover(location)
+            # A new cgroup under the same container name means that the container was recreated.
             if processes and processes.group != location.group and location.named:
                 self._attached.renew(node)
             moved = location.update(processes) if processes else self._release_namespace(node)
@@ -243,9 +254,9 @@ class NodeTracker:
         had_no_processes = not node.known
         node.known = {member.pid: member.started for member in members}
         self._detect_supervisor(node, external_members, members)
-        self._update_main(
-            node, _main_process(node, members, _location(node).main if reason else _oldest(members))
-        )
+        # After a change of location, discovery has just identified the main process.
+        main_candidate = _location(node).main if reason else _oldest(members)
+        self._update_main(node, _main_process(node, members, main_candidate))
         if not reason and not external_members:
             return
         if node.forked and node.pid is not None and not external_members and not moved:
@@ -284,10 +295,11 @@ class NodeTracker:
             # supervisor would keep retrying, so kill the agent's instance. The command line is compared
             # because the supervisor may also run unrelated programs.
             node.supervisor_s = _SLOW_SUPERVISOR_S
-            for own_pid in (
+            agent_instance_pids = [
                 member.pid for member in members if (member.pid, member.parent) == (node.pid, self._own_pid)
-            ):
-                node.expected, node.released_at = True, now()
+            ]
+            for own_pid in agent_instance_pids:
+                node.expected, node.released_at = True, now()  # so that the exit does not count as a crash
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(own_pid, signal.SIGKILL)
 
@@ -299,7 +311,7 @@ class NodeTracker:
         polled_at = self._checked_at.get(node.name)
         start_times = [start_time(member) for member in new_members]
         unfaulted_since = min(start_times, default=polled_at or now())
-        if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process
+        if moved and polled_at:  # a move cannot predate the last poll, even if the process is older
             unfaulted_since = max(polled_at, unfaulted_since)
         # Count the unfinished steps, including this call. The last one emits the event.
         pending = 1
@@ -310,6 +322,7 @@ class NodeTracker:
             if not pending:
                 self._emit_location(node, reason, max(0.0, now() - unfaulted_since) if held else 0.0)
 
+        # Kill or pause the new processes, unless the node is already being signalled (``task``) or started.
         if node.want.status in (DOWN, PAUSED) and new_members and node.task is None and not node.starting:
             pending += 1
             self._nodes.reapply_status(node, unfaulted_since, step_done)
@@ -317,16 +330,20 @@ class NodeTracker:
         if self._clocks.holds(node.name) and new_members:
             pending += 1
             self._clocks.follow(node, step_done)
+        # Apply the remaining faults, such as resource limits and traffic shaping.
         if moved or new_members:
             self._timeline.follow(node.name)
         step_done()
 
     def _emit_location(self, node: Node, reason: str, leaked_s: float) -> None:
-        """Emit a ``place`` event with the node's current addresses, processes and namespace."""
+        """Emit a ``place`` event with the node's current addresses, processes and namespace.
+
+        ``leaked_s`` is how long the node ran without its active faults.
+        """
         location = _location(node)
         pids = sorted(member.pid for member in self._nodes.members([node])[node.name])
         if pids:
-            node.ended_at = None
+            node.ended_at = None  # the node runs again, so forget the time of its last exit
         self._emit(
             "place",
             node=node.name,

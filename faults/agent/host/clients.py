@@ -35,6 +35,7 @@ class Connection:
         self._loop = loop
         self._sock = sock
         self._on_line = line
+        # SO_PEERCRED gives the client's pid, uid and gid in 12 bytes. ``peer`` is the pid.
         self.peer = int(struct.unpack("=iII", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0])
         self.ended: Callable[[], None] = lambda: None
         self._is_open = True
@@ -172,7 +173,7 @@ class SocketChannel:
             connection.send(encode({"id": request_id, "ok": self._describe()}))
         elif action != "hello":
             _refuse(connection, request_id, "the first request must be 'hello', with the run ID", "refused")
-        elif run != self._run and self.gives_way():
+        elif run != self._run and self.gives_way():  # this daemon is exiting to make way for the other run
             return  # the next daemon replies, after this one has healed and exited
         elif run != self._run:
             _refuse(connection, request_id, lock_message(self._describe()), "held")
@@ -208,6 +209,8 @@ class SocketChannel:
         """Pass a request to the agent, with the connection number in the high bits of its ID."""
         if b'"ack"' in line and self._handle_ack(line):
             return
+        # ``_ID`` matches only a leading ``id`` key, so other requests are re-encoded. An ID that needs more
+        # than ``_ID_BITS`` leaves no room for the connection number, and is passed on without it.
         match = _ID.match(line)
         if match is None or int(match[1]) >> _ID_BITS:
             line = _with_id_first(line)
@@ -228,7 +231,10 @@ class SocketChannel:
 
 
 def lock_message(holder: Mapping[str, Any]) -> str:
-    """Return a message that names the run that has locked the host."""
+    """Return a message that names the run that has locked the host.
+
+    If that run has no connected client, the message also says when its faults will have healed.
+    """
     owner = f" of {holder['owner']}" if holder.get("owner") else ""
     text = f"this host is held by run {holder.get('run')}{owner} since {holder.get('since')}"
     if holder.get("client") is False:

@@ -72,9 +72,8 @@ def start(folder: StateFolder, run: str, owner: str) -> str:
     os.close(write_fd)
     os.waitpid(pid, 0)
     with open(read_fd, "rb") as pipe:
-        return (
-            pipe.read(4096).decode(errors="replace").strip() or f"the agent exited; see {folder.name}/{LOG}"
-        )
+        status = pipe.read(4096).decode(errors="replace").strip()
+        return status or f"the agent exited; see {folder.name}/{LOG}"
 
 
 def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> None:
@@ -89,6 +88,7 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> No
     null_fd = os.open(os.devnull, os.O_RDWR)
     for standard_fd, fd in ((0, null_fd), (1, log_fd), (2, log_fd)):
         os.dup2(fd, standard_fd)
+    # Close all inherited descriptors, except stdio and the two that the daemon needs.
     for name in os.listdir("/proc/self/fd"):
         if int(name) > 2 and int(name) not in (folder.fd, report_fd):
             with contextlib.suppress(OSError):
@@ -101,7 +101,7 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> No
     try:
         lock = folder.lock({"run": run, "owner": owner, "since": utc_timestamp()})
     except FolderLocked:
-        os.write(report_fd, HELD)
+        os.write(report_fd, HELD)  # another process has locked the folder
         return
     Owner.claim()
     try:
@@ -121,6 +121,10 @@ class Daemon:
     """
 
     def __init__(self, folder: StateFolder, lock: Lock, run: str, owner: str, tell: int) -> None:
+        """Start the watchdog, undo what a previous daemon left, and set up the socket and the server.
+
+        ``tell`` is the descriptor that receives the start-up status.
+        """
         self._folder = folder
         self._lock = lock
         self._holder = {"run": run, "owner": owner, "since": utc_timestamp()}
@@ -128,7 +132,7 @@ class Daemon:
         self._claimed_nodes: Sequence[Row] = ()
         self._watchdog = watchdog.start(folder, run)  # (pid, pidfd)
         self._undo = UndoLog(folder.path)
-        self._failed_undo_records = watchdog.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
+        self._failed_undo_records = watchdog.undo_open(folder, self._undo, by="agent", within=_UNDO_WITHIN_S)
         tracer, tracer_error = start_clock_tracer()
         monitor_fd, monitor_error = start_monitor()
         raise_limits()
@@ -160,7 +164,8 @@ class Daemon:
 
     def serve(self) -> None:
         """Serve until shutdown, then clean up. Records that could not be undone go to the watchdog."""
-        self._loop.when_readable(self._watchdog[1], self._on_watchdog_exit)
+        _, watchdog_pidfd = self._watchdog
+        self._loop.when_readable(watchdog_pidfd, self._on_watchdog_exit)
         self._install_signal_handlers()
         self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         gc.collect()
@@ -173,6 +178,7 @@ class Daemon:
 
     def describe(self) -> dict[str, Any]:
         """Return the owning run and the status of its client, faults and lease."""
+        # The daemon stays until its lease has expired, and for ``_RECONNECT_S`` after its client has gone.
         idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _RECONNECT_S - now()
         return {
             **self._holder,
@@ -189,7 +195,7 @@ class Daemon:
         """Load the events that a previous daemon of the same run could not deliver."""
         rows = self._folder.rows(EVENTS)
         self._folder.remove(EVENTS)
-        if not rows or rows[0].get("run") != run:
+        if not rows or rows[0].get("run") != run:  # the first row is a header
             return EventBuffer()
         return EventBuffer.restored(rows)
 
@@ -208,7 +214,7 @@ class Daemon:
         """Record the client's runner process and owner, and return the daemon's fields for ``hello``."""
         # Exclude the client and its ancestors from the nodes' processes. The runner may be one of them.
         ancestors = self._server.foreign.serve(self._channel.peer)
-        runner_process = hello.get("process")
+        runner_process = hello.get("process")  # [pid, start time]
         self._runner = next(
             (ancestor for ancestor in ancestors.items() if list(ancestor) == runner_process), self._runner
         )
@@ -232,10 +238,12 @@ class Daemon:
 
         A dead runner cannot reconnect, so the next run need not wait for the lease to expire.
         """
-        if self._runner is None or (
-            is_alive(self._runner[0]) and start_ticks(self._runner[0]) == self._runner[1]
-        ):
+        if self._runner is None:  # the runner is not known to be on this host
             return False
+        runner_pid, runner_started = self._runner
+        if is_alive(runner_pid) and start_ticks(runner_pid) == runner_started:
+            return False
+        # Keep the open undo records, so that the next run can report them as undone.
         self._yielded_records = [{**record, "by": "agent"} for record in self._undo.open()]
         self._shut_down("the runner process has died")
         return True
@@ -251,7 +259,7 @@ class Daemon:
         """Periodically truncate an oversized log, and shut down if no client, fault or lease remains."""
         self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         with contextlib.suppress(OSError):
-            if os.fstat(2).st_size > _MAX_LOG_BYTES:
+            if os.fstat(2).st_size > _MAX_LOG_BYTES:  # descriptor 2, stderr, is the log file
                 os.ftruncate(2, 0)
         is_idle = not self._channel.connected and now() - self._channel.gone_at > _RECONNECT_S
         if is_idle and not self._server.has_conditions and not self._server.lease_left:
@@ -281,18 +289,20 @@ class Daemon:
         self._loop.forget(pidfd)
         os.close(pidfd)
         _, status = os.waitpid(pid, 0)
-        self._watchdog = (0, -1)
+        self._watchdog = (0, -1)  # (pid, pidfd) while there is no watchdog
         self._server.emit("watcher", pid=pid, code=os.waitstatus_to_exitcode(status))
         self._loop.after(_WATCHDOG_RESTART_S, self._restart_watchdog)
 
     def _restart_watchdog(self) -> None:
+        """Fork a new watchdog and watch for its exit. If the fork fails, try again after a second."""
         try:
             self._watchdog = watchdog.start(self._folder, self._holder["run"])
         except OSError as problem:
             self._server.emit("problem", text=f"the agent's watchdog cannot be started ({problem.strerror})")
             self._loop.after(1.0, self._restart_watchdog)
             return
-        self._loop.when_readable(self._watchdog[1], self._on_watchdog_exit)
+        _, watchdog_pidfd = self._watchdog
+        self._loop.when_readable(watchdog_pidfd, self._on_watchdog_exit)
 
     # --- shutdown
 
@@ -304,12 +314,13 @@ class Daemon:
             with contextlib.suppress(OSError):
                 self._folder.write(EVENTS, [{**header, "run": self._holder["run"]}, *rows])
         if self._undo.open():
-            os._exit(1)  # the watchdog tries again
-        if self._watchdog[0]:
-            watchdog.end(*self._watchdog)
+            os._exit(1)  # some faults could not be undone, so leave them to the watchdog
+        watchdog_pid, watchdog_pidfd = self._watchdog
+        if watchdog_pid:
+            watchdog.end(watchdog_pid, watchdog_pidfd)
         if self._channel.left:  # a client has connected, and so has received these records
             self._folder.remove(UNDONE)
-        if self._yielded_records:
+        if self._yielded_records:  # they were undone to make way for another run, which reports them
             with contextlib.suppress(OSError):
                 self._folder.append(UNDONE, self._yielded_records)
         self._undo.close()

@@ -22,7 +22,8 @@ class EventBuffer:
     def number(self, line: bytes) -> bytes:
         """Add the next sequence number to an event line, buffer the line, and return it."""
         self.last += 1
-        numbered = b'%s, "seq": %d}\n' % (line.rstrip()[:-1], self.last)
+        without_closing_brace = line.rstrip()[:-1]
+        numbered = b'%s, "seq": %d}\n' % (without_closing_brace, self.last)
         self._append(self.last, numbered)
         return numbered
 
@@ -40,9 +41,10 @@ class EventBuffer:
             self._size -= len(self._events.popleft()[1])
 
     def after(self, seen: int) -> tuple[int, list[bytes]]:
-        """Return how many events after ``seen`` were dropped, and the lines of those still buffered."""
+        """Return how many events numbered above ``seen`` were dropped, and the lines of the buffered ones."""
         lines = [line for seq, line in self._events if seq > seen]
-        return max(0, self.last - max(seen, self._acknowledged_seq) - len(lines)), lines
+        undelivered_count = self.last - max(seen, self._acknowledged_seq)
+        return max(0, undelivered_count - len(lines)), lines
 
     @property
     def waiting(self) -> bool:

@@ -48,6 +48,7 @@ def guard(folder: str, patience_s: float, first_s: float) -> None:
             deadline = time.monotonic() + patience_s
         elif time.monotonic() > deadline:
             return
+    # A stop signal has arrived. Send SIGTERM once to each process that locks the folder, and wait for it.
     deadline = time.monotonic() + HEAL_WITHIN_S
     signalled_pid = 0
     while (pid := daemon(folder)) and time.monotonic() < deadline:

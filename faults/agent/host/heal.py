@@ -53,11 +53,12 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
         lock = _acquire_lock(folder, open_records)
     except FileNotFoundError:  # also raised if the holder exits meanwhile and removes the folder
         return {**result, "undone": open_records}
-    if not isinstance(lock, Lock):
+    if not isinstance(lock, Lock):  # it is the description of a daemon that is in use
         return {**result, "holder": lock}
     undo = UndoLog(folder.path)
-    result["left"] = undo_open(folder, undo, "heal")
+    result["left"] = undo_open(folder, undo, by="heal")  # the records that could not be undone
     undone = folder.rows(UNDONE)
+    # A daemon that was terminated above has undone its own records. Add those, by record number ``n``.
     reported = {record.get("n") for record in (*undone, *result["left"])}
     result["undone"] = [*(record for record in open_records if record["n"] not in reported), *undone]
     for name in (UNDONE, EVENTS, SOCKET):  # this discards events that no client collected
@@ -72,6 +73,7 @@ def was_used_within(folder: StateFolder, within: str) -> bool:
     """Return whether the folder's daemon, or else its latest undo record, is of a run in this directory."""
     records = [*folder.rows(UNDONE), *read_open(folder.path)]
     holder = folder.holder() or {}
+    # A record's ``of`` describes its run. Among lock holders, only an agent has ``since``.
     holders = [
         *(record["of"] for record in records if record.get("of")),
         *([holder] if holder.get("since") else []),
@@ -99,14 +101,15 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
         if daemon and daemon["client"]:
             return daemon
         waited = time.monotonic() - started_at
-        if daemon and waited > _RECONNECT_S:
+        if daemon and waited > _RECONNECT_S:  # its client has had time to reconnect
             open_records[:] = read_open(folder.path) or open_records
             _terminate(daemon)
         elif (
             not daemon and waited > _STATUS_TIMEOUT_S and (holder := folder.holder()) and holder.get("since")
         ):
             open_records[:] = read_open(folder.path) or open_records
-            _terminate(holder)  # an unresponsive daemon cannot be serving a client
+            # The holder is a daemon (it has ``since``) that does not respond, so it serves no client.
+            _terminate(holder)
         if waited > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
@@ -140,7 +143,7 @@ def _terminate(holder: Mapping[str, Any]) -> None:
     poll = select.poll()
     poll.register(pidfd, select.POLLIN)
     with contextlib.suppress(ProcessLookupError):
-        if start_ticks(pid) == holder["started"]:
+        if start_ticks(pid) == holder["started"]:  # otherwise the pid has been reused
             syscalls.pidfd_send_signal(pidfd, signal.SIGTERM)
             syscalls.pidfd_send_signal(pidfd, signal.SIGCONT)
             if not poll.poll(_EXIT_TIMEOUT_S * 1000):

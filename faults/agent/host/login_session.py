@@ -20,6 +20,8 @@ def leave_session() -> None:
         for line in lines:
             _, controllers, path = line.split(":", 2)
             parent, in_session, _ = path.partition(_SESSIONS)
-            for mount in _MOUNTS.get(controllers, ()) if in_session else ():
+            if not in_session:
+                continue
+            for mount in _MOUNTS.get(controllers, ()):
                 with contextlib.suppress(OSError), open(f"{mount}{parent}/cgroup.procs", "w") as procs_file:
                     procs_file.write("0")  # pid 0 means the calling process

@@ -19,6 +19,7 @@ from importlib.util import spec_from_loader
 ROOT = "/dev/null/seatrial"
 """The virtual location of the code: a path that cannot exist on disk."""
 FILES: dict[str, bytes] = {}
+_READ_BYTES = 1 << 16
 
 
 class Loader(SourceLoader):
@@ -70,10 +71,12 @@ class Finder:
 def receive(length: int) -> None:
     """Read exactly ``length`` bytes of archive from stdin and make its modules importable."""
     data = bytearray()
-    while block := os.read(0, min(length - len(data), 1 << 16)) if len(data) < length else b"":
+    while len(data) < length:
+        # Never read past the archive, because the rest of stdin is for the agent.
+        block = os.read(0, min(length - len(data), _READ_BYTES))
+        if not block:
+            sys.exit(f"seatrial: only {len(data)} of {length} bytes of the agent arrived")
         data += block
-    if len(data) < length:
-        sys.exit(f"seatrial: only {len(data)} of {length} bytes of the agent arrived")
     with tarfile.open(fileobj=io.BytesIO(data), mode="r:gz") as archive:
         for entry in archive:
             file = archive.extractfile(entry)

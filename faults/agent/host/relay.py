@@ -25,7 +25,7 @@ class RelayError(Exception):
 
 
 def relay(folder: StateFolder, run: str, owner: str) -> None:
-    """Relay until either side ends. Raises RelayError."""
+    """Copy bytes between stdio and the host's daemon until either side ends. Raises RelayError."""
     deadline = time.monotonic() + _TIMEOUT_S
     pending = b""
     while True:
@@ -42,6 +42,7 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
         return sock
     from faults.agent.host import daemon  # imported lazily to keep reconnects fast
 
+    # ``daemon.start`` returns "up", "held" (another process has locked the folder) or an error message.
     start_status = ""
     while True:
         sock = connect(folder)
@@ -76,17 +77,21 @@ def connect(folder: StateFolder) -> socket.socket | None:
 
 
 def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
-    """Relay one connection. Return the input to resend if no reply came, and whether to stop."""
+    """Copy bytes between stdio and one connection to the daemon, starting with the input ``pending``.
+
+    Returns the input to resend on a new connection, and whether to stop instead. A retry is possible only if
+    the daemon never replied, stdin is still open, and the input is small. After EOF on stdin, the daemon has
+    ``_FINAL_OUTPUT_S`` to send its remaining output.
+    """
     replied, stdin_open, deadline = False, True, None
     poll = select.poll()
-    poll.register(0, select.POLLIN)
+    poll.register(0, select.POLLIN)  # descriptor 0 is stdin
     poll.register(sock, select.POLLIN)
     try:
         sock.sendall(pending)
         while True:
-            ready = dict(
-                poll.poll(None if deadline is None else max(0.0, deadline - time.monotonic()) * 1000)
-            )
+            timeout_ms = None if deadline is None else max(0.0, deadline - time.monotonic()) * 1000
+            ready = dict(poll.poll(timeout_ms))
             if not ready and deadline is not None:
                 return b"", True
             if sock.fileno() in ready:

@@ -137,9 +137,11 @@ class StateFolder:
     def holder(self) -> dict[str, Any] | None:
         """Return the lock holder (run, owner, pid, started, since), or None if it has exited."""
         rows = self.rows(LOCK)
-        if not rows or not rows[0].get("pid") or start_ticks(int(rows[0]["pid"])) != rows[0].get("started"):
+        if not rows or not rows[0].get("pid"):
             return None
-        return rows[0]
+        holder = rows[0]
+        # The start time differs if the process has exited, even if its pid has been reused.
+        return holder if start_ticks(int(holder["pid"])) == holder.get("started") else None
 
     def lock(self, holder: Mapping[str, Any]) -> Lock:
         """Lock the folder without blocking. Raises FolderLocked if it is locked, or OSError."""
@@ -203,7 +205,7 @@ class Lock:
                     os.rmdir(self._folder.name)
             else:
                 with contextlib.suppress(OSError):
-                    self._folder.write(LOCK, [])
+                    self._folder.write(LOCK, [])  # the folder stays, so only erase the holder
             _lock_fds.discard(self._fd)
             os.close(self._fd)
             self._fd = -1
@@ -215,7 +217,7 @@ def owner_label(user: str, pid: int, host: str, run_folder: str) -> str:
 
 
 def is_owned_within(owner: object, folder: str) -> bool:
-    """Return whether an ``owner_label`` names a run folder that is ``folder`` or lies in it."""
+    """Return whether the run folder in ``owner``, ``USER (pid N on HOST, FOLDER)``, is within ``folder``."""
     match = re.search(r"\(pid \d+ on [^,]*, (/.*)\)\Z", str(owner), re.DOTALL)
     return match is not None and f"{match[1]}/".startswith(f"{folder.rstrip('/')}/")
 

@@ -30,7 +30,8 @@ def undo_open(
 ) -> list[dict[str, Any]]:
     """Undo all open records of a locked folder; return those that failed, each with ``why``.
 
-    Undone records are appended to ``undone.jsonl`` with ``by`` and the monotonic time ``at``.
+    Failures are retried for ``within`` seconds. Undone records are appended to ``undone.jsonl`` with ``by``,
+    which names the caller, and the monotonic time ``at``.
     """
     deadline = time.monotonic() + within
     while True:
@@ -80,7 +81,7 @@ def _watch(folder: StateFolder, daemon_pidfd: int, run: str) -> None:
     else:
         return
     undo = UndoLog(folder.path)
-    failed = undo_open(folder, undo, "watcher")
+    failed = undo_open(folder, undo, by="watcher")
     for record in failed:
         print(f"could not undo: {record}", file=sys.stderr)
     lock.release()
