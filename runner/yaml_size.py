@@ -18,20 +18,20 @@ def check(text: str, *, depth: int = MAX_DEPTH) -> None:
     """Check the expanded size of a document without expanding it. Raises TooLarge, yaml.YAMLError."""
     # Anchor → the number of values and characters that an alias to it expands to.
     anchors: dict[str | None, tuple[int, int]] = {}
+    # For each unfinished list or mapping: its anchor, and both counts at its start.
     open_collections: list[tuple[str | None, int, int]] = []
     value_count = character_count = 0
     for event in yaml.parse(text, Loader=yaml.CSafeLoader):
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in anchors:
                 raise TooLarge(f"'*{event.anchor}' stands for nothing that is complete there")
-            value_count, character_count = (
-                value_count + anchors[event.anchor][0],
-                character_count + anchors[event.anchor][1],
-            )
+            alias_values, alias_characters = anchors[event.anchor]
+            value_count, character_count = value_count + alias_values, character_count + alias_characters
         elif isinstance(event, yaml.ScalarEvent):
             anchors[event.anchor] = 1, len(event.value)
             value_count, character_count = value_count + 1, character_count + len(event.value)
         elif isinstance(event, yaml.CollectionStartEvent):
+            # The anchor is undefined until the collection ends, so a recursive alias is rejected.
             anchors.pop(event.anchor, None)
             open_collections.append((event.anchor, value_count, character_count))
             value_count += 1

@@ -73,6 +73,7 @@ class _Commands(TyperGroup):
 
 
 def _version(requested: bool) -> None:
+    """Print the version and exit, if ``--version`` was given."""
     if requested:
         from runner import __version__
 

@@ -78,6 +78,7 @@ def doctor(
 
 
 def _to_json(finding: Capability) -> dict[str, object]:
+    """Serialize a capability. ``name`` is its stable, released name, and ``title`` the displayed one."""
     return {**asdict(finding), "name": JSON_NAMES.get(finding.name, finding.name), "title": finding.name}
 
 
@@ -100,8 +101,11 @@ def _check_driver(driver: str, file: Path | None, params: list[str]) -> Iterator
         yield finding
     if can_run and file is None:
         hint = "add --network FILE to discover a network's nodes and check their hosts"
-        yield Capability(f"{node_term(driver)} and hosts", False, False, "not checked", hint)
+        yield Capability(
+            f"{node_term(driver)} and hosts", ok=False, needed=False, detail="not checked", remedy=hint
+        )
     elif can_run and file is not None and network is not None:
+        # Unless the network's nodes are already known (``surveyed``), load it again with node discovery.
         yield from check_hosts(
             network if network.surveyed else inputs.load_network(file, params, survey=drivers.survey)
         )

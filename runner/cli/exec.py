@@ -39,6 +39,8 @@ def exec_(
 
     folder = control_client.live_run(run)
     with create_fifos(folder) as pipes:
+        # The runner starts the command with these FIFOs as its standard streams, and the relay connects them
+        # to this terminal.
         paths = {name: str(path) for name, path in pipes.items()}
         relay = FifoRelay(pipes)
         reply = control_client.send_request(

@@ -77,7 +77,7 @@ def export(
     else:
         text = jsonlib.dumps(translation.experiment, indent=2, ensure_ascii=False) + "\n"
     if output is not None:
-        write_output(output, text, "w")
+        write_output(output, text, mode="w")
     hint = f"{output} written: 'chaos run {output}' runs it"
     print_conversion(
         {"experiment": translation.experiment}, text, translation.left_out, output, hint, json=json
@@ -101,6 +101,6 @@ def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
         console.fail(f"{run} has no operations of a register workload: see 'seatrial explain register'")
     text = "".join(jepsen_history(operations))
     if output is not None:
-        write_output(output, text, "w")
+        write_output(output, text, mode="w")
     hint = f"{output} written: {len(operations)} operations"
-    print_conversion({"history": text}, text, (), output, hint, json=json)
+    print_conversion({"history": text}, text, left_out=(), output=output, then=hint, json=json)

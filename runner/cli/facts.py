@@ -49,7 +49,11 @@ def facts(
         console.fail("--csv and --json cannot be combined: choose one format")
     with inputs.exit_on_input_error():
         table = read_facts(inputs.run_folder(run), names or (), node or ())
-    render = fact_formats.csv_lines if csv else fact_formats.json_lines if json else fact_formats.text_lines
-    lines = render(table, changes=changes)
+    if csv:
+        lines = fact_formats.csv_lines(table, changes=changes)
+    elif json:
+        lines = fact_formats.json_lines(table, changes=changes)
+    else:
+        lines = fact_formats.text_lines(table, changes=changes)
     while text := "".join(islice(lines, LINES_PER_WRITE)):
         console.out(text, end="")

@@ -73,6 +73,7 @@ def heal(
 
 def _describe(result: HealReport) -> list[str]:
     """Return one line for each leftover that was healed, remains, or belongs to a running trial."""
+    # ``ended`` and ``left`` are the orphaned agents that were stopped, and those that could not be.
     lines = [f"stopped orphaned agent {orphan.pid} and its network" for orphan in result.ended]
     lines += [f"orphaned agent {orphan.pid} could not be stopped" for orphan in result.left]
     for agent in result.running:
@@ -82,10 +83,9 @@ def _describe(result: HealReport) -> list[str]:
     for group, error in result.groups.items():
         lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
     lines += [line for item in result.folders.items() for line in _describe_state_folder(*item)]
-    # A report is true if nothing is left to heal.
-    if result and not (
-        result.ended or result.groups or any(healed.undone for healed in result.folders.values())
-    ):
+    nothing_remains = bool(result)
+    undid_changes = any(healed.undone for healed in result.folders.values())
+    if nothing_remains and not (result.ended or result.groups or undid_changes):
         lines.append("nothing to heal: no orphaned agents or leftover faults found")
     return lines
 
@@ -97,6 +97,7 @@ def _describe_state_folder(folder: str, healed: state_directories.HealResult) ->
     if healed.holder is not None:
         agent = f" (agent {healed.holder['pid']})" if "pid" in healed.holder else ""
         return [f"{folder} is held by {state_directories.describe_owner(healed.holder)}{agent}: left alone"]
+    # ``former`` names the runs that left changes behind, and ``left`` has the changes that remain.
     lines = [f"{owner} is dead; its leftover changes:" for owner in healed.former]
     return (
         lines

@@ -59,7 +59,7 @@ def import_(
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:
-        write_output(output, translation.text, "x")
+        write_output(output, translation.text, mode="x")  # never overwrites
     network_option = "" if translation.complete else " --network FILE"
     hint = f"{output} written: 'seatrial plan {output}{network_option}' shows what it would do"
     notes_field = {"notes": list(translation.notes)} if translation.notes else {}
@@ -71,6 +71,6 @@ def import_(
         hint,
         json=json,
     )
-    # The JSON document already contains the notes.
-    for note in () if json else translation.notes:
-        console.note(clean(f"note: {note}"))
+    if not json:  # the JSON document already contains the notes
+        for note in translation.notes:
+            console.note(clean(f"note: {note}"))

@@ -52,7 +52,8 @@ def judge(
 
     folder = inputs.run_folder(run)
     journal = Reader(folder / "journal.jsonl")
-    # Passing None for ``allow_exec`` neither executes predicate files nor refuses external programs.
+    # Passing None for ``allow_exec`` neither executes predicate files nor refuses external programs. With
+    # ``--scenario``, the stored scenario only supplies the discovered nodes, so its files never run.
     loaded_scenario = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
     if scenario:
         [loaded_scenario] = inputs.load(

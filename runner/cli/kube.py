@@ -107,7 +107,7 @@ def follow(
         evidence=evidence or sign is not None,
         sign=sign,
     )
-    cluster_trial.follow(_job(name, context, agents), context, None, options)
+    cluster_trial.follow(_job(name, context, agents), context, scenario=None, options=options)
 
 
 def end(name: Name, context: Context, agents: Agents = "seatrial") -> None:
@@ -123,6 +123,7 @@ def end(name: Name, context: Context, agents: Agents = "seatrial") -> None:
 
 
 def _job(name: str, context: str, agents: str) -> RunnerJob:
+    """Return the handle of a trial's Job in the namespace ``agents``; exit on a cluster error."""
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.api_client import Cluster
     from runner.networks.kubernetes.job import RunnerJob

@@ -45,6 +45,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     code = _run(_expand_home(sys.argv[1:] if arguments is None else arguments))
     console.flush(sys.stderr)
     is_output_complete = console.flush(sys.stdout)
+    # A command whose output was lost, for example on a full disk, must not report success.
     sys.exit(exit_codes.ABORTED if code == exit_codes.HELD and not is_output_complete else code)
 
 
@@ -96,11 +97,8 @@ def _dispatch(arguments: list[str]) -> object:
     if not arguments or arguments[0] in _SHORT_COMMANDS:
         gc.set_threshold(_GC_THRESHOLD)
         os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # skips a scan of all installed packages
-    if (
-        arguments[:1] == ["check"]
-        and arguments[1:]
-        and not any(argument.startswith("-") for argument in arguments)
-    ):
+    is_check_with_files = arguments[:1] == ["check"] and len(arguments) > 1
+    if is_check_with_files and not any(argument.startswith("-") for argument in arguments):
         from pathlib import Path
 
         from runner.cli.shared.fast_imports import lazy_dataclass_methods
@@ -122,6 +120,7 @@ def _on_linux() -> bool:
 
 
 def _report_unsupported_system() -> int:
+    """Print that the command needs Linux, and return the exit code."""
     system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
     console.note(
         f"seatrial: this command needs Linux, and this system is {system}; "

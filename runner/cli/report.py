@@ -57,6 +57,7 @@ def report(
         gate = state.load(folder) if state.is_gate(folder) else None
     except GateFolderError as error:
         console.fail(str(error))
+    # ``cache`` is the stored gate.json, and ``decision`` is recomputed from the trials.
     is_stale = gate is not None and (gate.cache is None or gate.cache.answer != gate.decision.answer)
     if gate and is_stale:
         console.note(f"seatrial: gate.json is out of date: the trials give '{gate.decision.answer}'")

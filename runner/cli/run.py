@@ -207,18 +207,27 @@ def run(
         from runner.cli.shared import parallel_trials
         from runner.engine.trial_request import TrialRequest
 
-        pairs = inputs.parse_pairs("--param", param), inputs.parse_pairs("--set", sets)
-        template = TrialRequest("", str(out), options.engine, str(network or ""), *pairs, verbose=verbose)
-        shared_networks = [shared_network(s.network) for _, s in trials]
+        # The request that all trials share; ``run_all`` fills in each one's scenario.
+        template = TrialRequest(
+            scenario="",
+            out=str(out),
+            options=options.engine,
+            network=str(network or ""),
+            params=inputs.parse_pairs("--param", param),
+            sets=inputs.parse_pairs("--set", sets),
+            verbose=verbose,
+        )
+        shared_networks = [shared_network(scenario.network) for _, scenario in trials]
         with open_exports(export) as exports:
             results, interrupted = parallel_trials.run_all(
-                [f for f, _ in trials], options, (), template=template,
+                [file for file, _ in trials], options, extra=(), template=template,
                 jobs=jobs, fail_fast=fail_fast, shared=shared_networks, heard=event_callback(exports),
             )  # fmt: skip
     else:
         with open_exports(export, events) as exports:
             options = replace(options, exports=exports)
-            results = _run_serially([(str(f), s) for f, s in trials], options, fail_fast=fail_fast)
+            labelled_trials = [(str(file), scenario) for file, scenario in trials]
+            results = _run_serially(labelled_trials, options, fail_fast=fail_fast)
     if junit is not None:
         _write_junit(junit, results, out)
     finish(results, options, interrupted=interrupted)
@@ -263,6 +272,7 @@ def _run_serially(
 
 
 def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
+    """Write the trials' JUnit report, with durations from their journals. A write error is only printed."""
     from runner.reports.junit import junit
 
     verdicts = [result.verdict or placeholder_verdict(result) for result in results]

@@ -75,6 +75,10 @@ class _AddressPrinter:
         self._nodes: list[Mapping[str, Any]] = []
 
     def __call__(self, event: Mapping[str, Any]) -> None:
+        """Print the nodes' addresses once the network is kept running, and forward other events.
+
+        The trial's planned end is not forwarded, because the network stays up.
+        """
         if event["event"] == "run":
             self._nodes = event.get("nodes", [])
             self._run = str(event.get("run", ""))

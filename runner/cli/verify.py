@@ -72,7 +72,7 @@ def verify(
     omitted = sorted(verification.omitted_files(stored_manifest, content))
     notes: list[str] = []
     if not no_judge:
-        changed = {f.file for f in findings}
+        changed = {finding.file for finding in findings}
         # Code from a folder whose hashes or signature do not match is never executed.
         findings += verification.verify_results(
             content, changed, notes, allow_exec=allow_exec and not findings
@@ -80,7 +80,7 @@ def verify(
     if json:
         data = {
             "verified": not findings,
-            "findings": [asdict(f) for f in findings],
+            "findings": [asdict(finding) for finding in findings],
             "uncovered": content.uncovered,
             "omitted": omitted,
             "notes": notes,
@@ -90,9 +90,10 @@ def verify(
         }
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
-        verdict_status = (
-            "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
-        )
+        if no_judge:
+            verdict_status = "verdicts not checked"
+        else:
+            verdict_status = "verdicts recomputed" if notes else "verdicts reproduced"
         footnotes = [
             *(f"note: {note}" for note in notes),
             *_listed("not covered by the manifest", content.uncovered),
@@ -107,7 +108,10 @@ def verify(
 
 
 def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | None, list[Finding]]:
-    """Verify the manifest's signature; return the signer and any findings."""
+    """Verify the signature of the manifest's bytes (``raw``); return the signer and any findings.
+
+    A missing signature is a finding only if a file of allowed ``signers`` is given.
+    """
     from runner.campaigns.attestation import signatures
     from runner.campaigns.attestation.manifest import SIGNATURE, read_bounded
     from runner.campaigns.attestation.verification import Finding
@@ -122,7 +126,10 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
 
 
 def _listed(label: str, names: list[str]) -> list[str]:
-    """List files under a label, with one pattern for those in every trial."""
+    """Return one line that lists files after a label, or no line if there are none.
+
+    Files that differ only in their trial's folder become ``trials/*/NAME``, and all logs become ``logs/``.
+    """
     patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
     return [f"{label}: {', '.join(dict.fromkeys(patterns))}"] if names else []
 

@@ -132,9 +132,9 @@ def watch(
                 budgets=budgets,
                 kept=retention,
                 limits={
-                    name: s.limits.time.seconds(s.network.units)
-                    for name, s in scenarios.items()
-                    if s.limits.time
+                    name: scenario.limits.time.seconds(scenario.network.units)
+                    for name, scenario in scenarios.items()
+                    if scenario.limits.time
                 },
                 options=RunOptions(early=early, allow_exec=allow_exec),
                 on_trial=_trial_reporter(
@@ -177,7 +177,10 @@ def _quiet_hours(hours: Sequence[str], days: str, zone: str) -> tuple[QuietHours
 def _load_series(
     files: Sequence[Path], network: Path | None, *, allow_exec: bool
 ) -> tuple[Sequence[Series], dict[str, Scenario], EarlyEndMode]:
-    """Return the series, their scenarios, and when a trial may end early."""
+    """Load one gate file or several scenario files for ``watch``; exit on bad input.
+
+    Return the series of trials, their scenarios by name, and when a trial may end early.
+    """
     from runner.campaigns.gate.gate_file import shared_network
     from runner.campaigns.model import Series
 
@@ -193,13 +196,15 @@ def _load_series(
             "decided" if loaded_gate.gate.brief else "violated",
         )
     loaded_scenarios = inputs.load(files, network=network, allow_exec=allow_exec)
-    inputs.require_plannable(zip(files, loaded_scenarios, strict=True), None)
+    inputs.require_plannable(zip(files, loaded_scenarios, strict=True), seed=None)
     network_path = str(network.absolute()) if network else ""
     series = [
-        Series(s.name, str(file.absolute()), network=network_path, shares=shared_network(s.network))
-        for file, s in zip(files, loaded_scenarios, strict=True)
+        Series(
+            scenario.name, str(file.absolute()), network=network_path, shares=shared_network(scenario.network)
+        )
+        for file, scenario in zip(files, loaded_scenarios, strict=True)
     ]
-    scenarios = {s.name: s for s in loaded_scenarios}
+    scenarios = {scenario.name: scenario for scenario in loaded_scenarios}
     if len(scenarios) < len(loaded_scenarios):
         console.fail("two scenarios have the same name: give each a unique 'name'")
     return series, scenarios, "violated"
@@ -243,7 +248,8 @@ def _print_header(
     """Print the output directory, the schedule and its time zone."""
     from runner.campaigns.watch.scheduler import wall_clock
 
-    console.note(clean(f"{f'{earlier_trials} trials so far; ' if earlier_trials else ''}{out}"))
+    resumed = f"{earlier_trials} trials so far; " if earlier_trials else ""
+    console.note(clean(f"{resumed}{out}"))
     local_time = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
     quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""
     console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {local_time})"))

@@ -42,12 +42,14 @@ class ActiveFaults:
             # The agents applied the change that was scheduled for the time ``asked``.
             case "model":
                 self._applied_until = max(self._applied_until, float(event.get("asked", event["t"])))
+                # During the final heal, a change without problems has removed every fault.
                 if not self._healing:
                     self._set_active(self._active_at(self._applied_until + SLACK_S))
                 elif not event.get("problems"):
                     self._set_active({})
 
     def _set_active(self, active: dict[str, frozenset[str]]) -> None:
+        """Store the active faults and their nodes in ``hit``, which stays the same object if unchanged."""
         if active != self.hit:
             self.hit = active
 

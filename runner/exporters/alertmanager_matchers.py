@@ -37,6 +37,7 @@ class Matcher:
 def matchers(text: str) -> tuple[Matcher, ...]:
     """Parse matchers separated by commas or spaces. Raises BadTarget."""
     parsed, position = [], 0
+    # Skip the separators before each matcher.
     while rest := text[position:].lstrip(" \t\n,"):
         position = len(text) - len(rest)
         match = MATCHER.match(text, position)
@@ -74,6 +75,7 @@ def _validate(matcher: Matcher) -> Matcher:
 
 def _requires_label(matcher: Matcher) -> bool:
     """Return whether this is a positive matcher that requires the label to be present."""
+    # ``how`` is the operator. Alertmanager treats a missing label as an empty one.
     if matcher.how == "=":
         return matcher.value != ""
     if matcher.how != "=~":

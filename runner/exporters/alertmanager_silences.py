@@ -71,7 +71,10 @@ class Silences:
         """Alertmanager's time at local clock zero. Its clock decides expiry, even if skewed."""
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Update the silence from the events and renew it when due. Raises RetryableError, PermanentError."""
+        """Update the silence from the events and renew it when due. Raises RetryableError, PermanentError.
+
+        Return the seconds until the next renewal, or None if no fault is active.
+        """
         # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._last_batch = events
@@ -91,6 +94,7 @@ class Silences:
 
     def _handle_notice(self, notice: Notice) -> None:
         """Update the desired Alertmanager silence from one notification about a run."""
+        # ``trial`` names the fault occurrence.
         key = (notice.run, str(notice.about.get("trial", "")))
         match notice.event:
             case "run-began":
@@ -102,16 +106,16 @@ class Silences:
                     f"{describe_targets(attributes)}, run {notice.run}"
                 )
                 self._comment, self._is_in_sync = _comment(self._active_faults.values()), False
-                if notice.event == "fault-done":
+                if notice.event == "fault-done":  # an instantaneous fault, such as a restart
                     self._end([key])
             case "fault-ended":
                 self._end([key])
             case "run-lost":
-                self._end([k for k in self._active_faults if k[0] == notice.run])
+                self._end([(run, fault) for run, fault in self._active_faults if run == notice.run])
                 self._recovered_at += SILENCE_TTL_S  # the faults last until the agents' leases expire
             # A fault could not be healed, so the silence must end at once.
             case "left-behind":
-                self._end([k for k in self._active_faults if k[0] == notice.run])
+                self._end([(run, fault) for run, fault in self._active_faults if run == notice.run])
                 self._recovered_at = 0.0
 
     def _end(self, ended: Sequence[tuple[str, str]]) -> None:
@@ -135,6 +139,7 @@ class Silences:
         """Create, extend or expire the silence, unless an operator has expired it."""
         existing = self._fetch_silence()
         now = self._clock()
+        # While faults are active, the silence is short and renewed. Then it lasts for the recovery period.
         ends_at = now + SILENCE_TTL_S if self._active_faults else self._recovered_at
         if self._expired_by_operator:
             return
@@ -157,6 +162,7 @@ class Silences:
     def _fetch_silence(self) -> Mapping[str, Any]:
         """Fetch the silence; return an empty mapping if it is absent or expired."""
         if not self._id:
+            # Any response's ``Date`` header gives the server's clock, which the first silence needs.
             if self._server_epoch is None:
                 self._request("GET", "/status")
             return {}
@@ -170,9 +176,8 @@ class Silences:
             return silence
         self._id = ""
         # A silence that ended earlier than requested was expired by an operator.
-        self._expired_by_operator |= datetime.fromisoformat(silence["endsAt"]) < self._to_server_time(
-            self._ends_at - EARLY_S
-        )
+        ended_at = datetime.fromisoformat(silence["endsAt"])
+        self._expired_by_operator |= ended_at < self._to_server_time(self._ends_at - EARLY_S)
         return {}
 
     def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:

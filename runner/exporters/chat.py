@@ -46,11 +46,12 @@ class RateLimiter:
 
 def message(notices: Sequence[Notice]) -> str:
     """Combine notices into one message; if too many, keep the most important and recent."""
+    # Sort the indexes by priority, then by recency, and show the last ones in their original order.
     ranked = sorted(range(len(notices)), key=lambda i: (_priority(notices[i]), i))
     shown = [notices[i] for i in sorted(ranked[-MAX_LINES:])]
-    lines = [_truncate(n.text, MAX_CHARACTERS // len(shown)) for n in shown]
+    lines = [_truncate(notice.text, MAX_CHARACTERS // len(shown)) for notice in shown]
     omitted = len(notices) - len(shown)
-    return "\n".join([f"({omitted} more)"] * bool(omitted) + lines)
+    return "\n".join([f"({omitted} more)", *lines] if omitted else lines)
 
 
 def _priority(notice: Notice) -> int:

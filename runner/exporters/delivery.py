@@ -58,7 +58,10 @@ class Delivery:
             self._changed.notify()
 
     def wait(self, seconds: float) -> str:
-        """Wait up to ``seconds``, or ``min_drain_s`` if longer. Describe any loss."""
+        """Wait for the queue to drain, for up to ``seconds``, or ``min_drain_s`` if that is longer.
+
+        Return a message about what did not reach the target, or "" if everything did.
+        """
         began = time.monotonic()
         self._thread.join(max(seconds, 0.0))
         self._thread.join(max(began + self.min_drain_s - time.monotonic(), 0.0))
@@ -75,7 +78,11 @@ class Delivery:
         exporter: Exporter | None = None
         wake_after_s: float | None = None
         batch: Sequence[Event] | None = None
-        while not self._given_up.is_set() and (batch := batch or self._next_batch(wake_after_s)) is not None:
+        while not self._given_up.is_set():
+            # Retry a batch that failed; otherwise wait for the next. None means that the queue is drained.
+            batch = batch or self._next_batch(wake_after_s)
+            if batch is None:
+                break
             try:
                 exporter = exporter or self._open_exporter()
                 self.min_drain_s = getattr(exporter, "min_drain_s", 0.0)
@@ -88,6 +95,7 @@ class Delivery:
                 wake_after_s = 0.0
                 continue
             except PermanentError as error:
+                # ``count`` is the number of rejected events; None means all of them.
                 self._record_attempt(0 if error.count is None else len(batch) - error.count, str(error))
             except Exception as error:  # an exporter bug must not disturb the trial
                 self._record_attempt(0, f"{type(error).__name__}: {error}")
@@ -96,6 +104,7 @@ class Delivery:
             batch, self._backoff_s, self.away = None, FIRST_PAUSE_S, ""
         # Close the exporter, retrying until it succeeds or the command stops waiting.
         while exporter is not None:
+            # Once the command has stopped waiting, do not try before the server's requested delay is over.
             if self._given_up.is_set() and time.monotonic() < self._retry_at:
                 return
             try:
@@ -122,7 +131,7 @@ class Delivery:
             self._given_up.wait(min(retry_after_s, threading.TIMEOUT_MAX))
         elif self._closing.is_set():
             self._given_up.wait(delay_s)
-        elif self._closing.wait(delay_s):
+        elif self._closing.wait(delay_s):  # shutdown began during the wait
             self._backoff_s = FIRST_PAUSE_S
 
     def _next_batch(self, within_s: float | None) -> Sequence[Event] | None:

@@ -38,6 +38,7 @@ class Documents:
             yield from self._command.of(event)
             return
         run = self._runs.get(run_key)
+        # Sequential runs share a key, so a ``run`` event with a new name starts a new run.
         if run is None or (kind == "run" and event["run"] != run.name):
             run = self._runs[run_key] = _Run(self._id_prefix)
         yield from run.of(event)
@@ -95,7 +96,7 @@ class _Run:
         elif action == "gate":
             ecs_event["outcome"] = OUTCOMES[event["answer"]]
         scenario = (self._run.get("scenario") or {}).get("name")
-        data = {k: v for k, v in event.items() if k not in ("event", "wall", RUN_KEY)}
+        data = {key: value for key, value in event.items() if key not in ("event", "wall", RUN_KEY)}
         custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **attributes}
         if not action.startswith("fault-"):
             custom["data"] = data
@@ -128,6 +129,8 @@ def _message(event: Event) -> str:
     if kind == "gate":
         return f"{event['gate']}: {event['answer']}: {'; '.join(event['reasons'])}"
     details = [
-        str(event[k]) for k in ("node", "host", "trial", "why", "text", "detail", "until") if event.get(k)
+        str(event[key])
+        for key in ("node", "host", "trial", "why", "text", "detail", "until")
+        if event.get(key)
     ]
     return f"{kind}: {', '.join(details)}" if details else kind

@@ -133,7 +133,8 @@ def _next_batch(documents: Sequence[tuple[str, bytes]]) -> Iterator[tuple[str, b
     size = 0
     for document in documents:
         size += len(document[1])
-        if size > MAX_BULK_BYTES and size > len(document[1]):
+        is_first = size == len(document[1])
+        if size > MAX_BULK_BYTES and not is_first:
             return
         yield document
 
@@ -147,5 +148,6 @@ def _describe_rejection(error: HttpStatusError) -> str:
 
 
 def _reason(response: Mapping[str, Any]) -> str:
+    """Format the status, error type and reason of an Elasticsearch response or bulk item."""
     error = response.get("error") or {}
     return f"{response['status']} {error.get('type', '')}: {error.get('reason', '')}"

@@ -29,7 +29,7 @@ class EventPipeWriter:
         # A retry passes the same batch again, and continues with the unwritten bytes.
         if events is not self._last_batch:
             self._last_batch = events
-            self._unwritten = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)
+            self._unwritten = b"".join(json.dumps(event, default=str).encode() + b"\n" for event in events)
         try:
             while self._unwritten:
                 self._unwritten = self._unwritten[os.write(self._descriptor, self._unwritten) :]

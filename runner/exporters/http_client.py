@@ -83,6 +83,7 @@ def request_with_headers(
         with error:
             status = f"{error.code} {redact(str(error.reason))}"
             if error.code not in busy:
+                # Read more than is kept, so that a secret across the cut is still redacted.
                 raise HttpStatusError(
                     status, error.code, _redacted(error.read(2 * MAX_ERROR_BYTES))[:MAX_ERROR_BYTES]
                 ) from None
@@ -95,6 +96,7 @@ def request_with_headers(
 
 
 def _redacted(body: bytes) -> bytes:
+    """Mask the registered credentials in a response body, preserving bytes that are not UTF-8."""
     return REGISTRY.document(body.decode(errors="surrogateescape")).encode(errors="surrogateescape")
 
 

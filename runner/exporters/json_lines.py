@@ -31,7 +31,9 @@ class JsonLines:
     def send(self, events: Sequence[Event]) -> None:
         """Write a batch of events. Raises OSError; a retry resumes after the bytes written."""
         if events is not self._last_batch:
-            self._unwritten = b"".join(line(d) for event in events for d in self._documents.of(event))
+            self._unwritten = b"".join(
+                line(document) for event in events for document in self._documents.of(event)
+            )
             self._last_batch = events
         while self._unwritten:
             self._unwritten = self._unwritten[os.write(self._file, self._unwritten) :]

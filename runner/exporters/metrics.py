@@ -59,9 +59,8 @@ class Metrics:
                 if kind == "run":
                     self._waiting_event = {}
                 elif kind == "verdict":
-                    self._verdict_counts.setdefault(str(event["scenario"]["name"]), Counter())[
-                        event["verdict"]
-                    ] += 1
+                    scenario = str(event["scenario"]["name"])
+                    self._verdict_counts.setdefault(scenario, Counter())[event["verdict"]] += 1
                 self._runs.setdefault(str(event.get(RUN_KEY, "")), RunMetrics()).feed(event)
                 if kind in ("run", "exit"):
                     self._forget(_unix_time(event) - RETENTION_S)
@@ -69,6 +68,7 @@ class Metrics:
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
         families: dict[str, Family] = {}
+        # Merge the runs' samples by metric. Only concurrent runs have a key, which becomes a ``run`` label.
         for run, metrics in self._runs.items():
             for family in metrics.families():
                 samples = tuple(
@@ -78,10 +78,11 @@ class Metrics:
                 families[family.name] = replace(
                     family, samples=(*(existing.samples if existing else ()), *samples)
                 )
-        return [*families.values(), *(f for f in self._campaign_metrics() if f.samples)]
+        return [*families.values(), *(family for family in self._campaign_metrics() if family.samples)]
 
     def _forget(self, cutoff: float) -> None:
         """Drop the metrics of concurrent runs whose process exited before a Unix time."""
+        # Sequential runs have an empty key. ``left_at`` is the exit time, or None while the process runs.
         self._runs = {
             run_key: metrics
             for run_key, metrics in self._runs.items()
@@ -163,16 +164,17 @@ class RunMetrics:
 
     def _reset(self, left: int | None = None) -> None:
         """Clear all but the last verdict; ``left`` is the number of unhealed changes to keep reporting."""
+        # Overwrite every field with that of a fresh instance.
         vars(self).update(vars(RunMetrics(left=left, verdict=self.verdict)))
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
-        return [
-            f for f in (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics()) if f.samples
-        ]
+        families = (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics())
+        return [family for family in families if family.samples]
 
     def _count_requests(self, event: Event) -> None:
         """Count the sent requests and their outcomes from a workload's progress event."""
+        # ``sent`` is a running total. Outcomes are ranges of request numbers, and are added to ``answers``.
         for node, report in event["nodes"].items():
             self.sent[event["load"], node] = int(report["sent"])
             self.answers[event["load"], "acknowledged"] += _count_in_ranges([report.get("acked") or ""])
@@ -212,12 +214,13 @@ class RunMetrics:
         occurrences, active = self.faults.occurrences, self.faults.hit
         kinds = {occurrence.step: occurrence.kind for occurrence in occurrences.values()}
         active_steps = {occurrences[name].step for name in active}
-        group_of = {n["name"]: str(n["group"]) for n in self.run.get("nodes", ())}
+        group_of = {node["name"]: str(node["group"]) for node in self.run.get("nodes", ())}
+        # Start with every (step, group) that a fault touches, so that an inactive fault reports 0.
         affected: dict[tuple[str, str], set[str]] = {
-            (occurrence.step, group_of[n]): set()
+            (occurrence.step, group_of[node]): set()
             for occurrence in occurrences.values()
-            for n in occurrence.touched
-            if n in group_of
+            for node in occurrence.touched
+            if node in group_of
         }
         for name, nodes in active.items():
             for node in nodes & group_of.keys():
@@ -304,6 +307,7 @@ def _family(name: str, samples: tuple[Sample, ...]) -> Family:
 
 
 def _gauge(name: str, value: float | None) -> Family:
+    """Build a metric with one unlabelled sample, or with no sample if the value is None."""
     return _family(name, () if value is None else (({}, value),))
 
 

@@ -47,6 +47,7 @@ class Notices:
     def of(self, event: Event) -> Iterator[Notice]:
         """Yield the notices for one event."""
         run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
+        # Of the waits between trials, announce only the first of a series for an unhealthy network.
         if kind == "waiting":
             was_unhealthy, self._unhealthy = self._unhealthy, event["why"] == UNHEALTHY_NETWORK
             if self._unhealthy and not was_unhealthy:
@@ -56,6 +57,7 @@ class Notices:
             yield _campaign_notice(event)
             return
         run = self._runs.get(run_key)
+        # Sequential runs share a key, so an event with a new run name starts a new state.
         if kind in ("run", "verdict") and (run is None or run.event.get("run") != event.get("run")):
             run = self._runs[run_key] = _Run(event)
             if kind == "run":
@@ -111,14 +113,16 @@ class _Run:
 
     def _fault_notices(self, event: Event) -> Iterator[Notice]:
         """Yield notices for the faults that began or ended since the previous event."""
+        # ``asked`` is the time for which a change was scheduled.
         now = float(event.get("asked", event["t"])) + SLACK_S
         active, occurrences = self._faults.hit, self._faults.occurrences
         # Ended: no longer active, and not merely between two flaps.
-        for name in [
+        ended = [
             announced
             for announced in self._announced_nodes
             if announced not in active and (self._is_healing or not _will_recur(occurrences[announced], now))
-        ]:
+        ]
+        for name in ended:
             yield self._fault_notice(event, "fault-ended", occurrences[name], self._announced_nodes.pop(name))
         # Began: active (``hit``) and not yet announced.
         for name, nodes in active.items():
@@ -169,32 +173,29 @@ class _Run:
             yield self.notice(event, "undone", "all remaining faults have been removed")
 
     def _verdict_notice(self, event: Event) -> Notice:
-        verdict, reasons = str(event["verdict"]), [str(r) for r in event["reasons"]]
+        verdict, reasons = str(event["verdict"]), [str(reason) for reason in event["reasons"]]
         text = f"{verdict}: {'; '.join(reasons)}"
         return self.notice(event, "verdict", text, verdict=verdict, reasons=reasons)
 
 
 def _campaign_notice(event: Event) -> Notice:
     """Build the notice for a gate's decision, or for ``watch`` stopping or pausing."""
+
+    def notice(kind: str, text: str, **about: Any) -> Notice:
+        """Build a notice that belongs to no run."""
+        return Notice(
+            kind, event["wall"], run="", scenario="", seed=None, text=_single_line(text), about=about
+        )
+
     if event["event"] == "waiting":
         reason = str(event["detail"])
-        text = _single_line(f"trials are paused until the network is healthy: {reason}")
-        return Notice("unwell", event["wall"], "", "", None, text, {"why": reason})
+        return notice("unwell", f"trials are paused until the network is healthy: {reason}", why=reason)
     if event["event"] == "stopped":
         reason = str(event["why"])
-        return Notice(
-            "stopped",
-            event["wall"],
-            "",
-            "",
-            None,
-            _single_line(f"no further trials: {reason}"),
-            {"why": reason},
-        )
-    name, answer, reasons = str(event["gate"]), str(event["answer"]), [str(r) for r in event["reasons"]]
-    text = _single_line(f"{name}: {answer}: {'; '.join(reasons)}")
-    return Notice(
-        "gate", event["wall"], "", "", None, text, {"gate": name, "answer": answer, "reasons": reasons}
+        return notice("stopped", f"no further trials: {reason}", why=reason)
+    name, answer, reasons = str(event["gate"]), str(event["answer"]), [str(text) for text in event["reasons"]]
+    return notice(
+        "gate", f"{name}: {answer}: {'; '.join(reasons)}", gate=name, answer=answer, reasons=reasons
     )
 
 
@@ -211,7 +212,7 @@ def describe_targets(about: Mapping[str, Any]) -> str:
 
 def _will_recur(occurrence: Occurrence, now: float) -> bool:
     """Return whether a fault occurrence has an active interval that starts after ``now``."""
-    return any(i.start > now for i in occurrence.intervals)
+    return any(interval.start > now for interval in occurrence.intervals)
 
 
 def _single_line(text: str) -> str:

@@ -37,7 +37,7 @@ class Otlp:
         self._url = url.rstrip("/")
         self._headers = {"Content-Type": "application/json", **headers}
         self._resource = resource()
-        self._disabled_signals = {s for s in ("metrics", "traces", "logs") if _is_disabled(s)}
+        self._disabled_signals = {signal for signal in ("metrics", "traces", "logs") if _is_disabled(signal)}
         self._unsupported: set[str] = set()
         self._has_accepted_any = False
         self._metrics = Metrics()
@@ -61,7 +61,7 @@ class Otlp:
                 "metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC), self._started)
             )
         self._send_trace()
-        return RESEND_INTERVAL_S
+        return RESEND_INTERVAL_S  # to be called again by then, even without events
 
     def close(self) -> None:
         """Finish and send the traces of runs without a verdict. Raises RetryableError, PermanentError."""
@@ -95,6 +95,7 @@ class Otlp:
         if self._spans:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
+        # ``_unsupported`` has the signals that got a 404. That is an error only if nothing was accepted.
         if self._unsupported and not self._has_accepted_any:
             raise PermanentError(
                 f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._unsupported))}"
@@ -184,5 +185,6 @@ def _rejected(response: bytes) -> str:
         partial_success = json.loads(response or b"{}").get("partialSuccess") or {}
     except (ValueError, AttributeError):
         return "the server's response is not valid OTLP"
+    # Each signal has its own field, such as ``rejectedSpans`` or ``rejectedLogRecords``.
     count = next((int(n) for name, n in partial_success.items() if name.startswith("rejected")), 0)
     return f"{count} rejected: {partial_success.get('errorMessage', '')}" if count else ""

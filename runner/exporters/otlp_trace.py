@@ -48,11 +48,11 @@ class RunTrace:
                 self._root_span = self._start_span(f"seatrial {fields['scenario']}", details)
             elif action == "fault-began":
                 self._fault_spans[fields["trial"]] = self._start_span(f"fault {fields['trial']}", details)
+            # Link the log record to its fault occurrence's (``trial``) span if that is open, else the root.
             span = self._fault_spans.get(fields.get("trial", "")) or self._root_span
             self._add_log_record(document, details, span if fields["run"] else None)
-            if (
-                action == "fault-ended" and fields["trial"] in self._fault_spans
-            ):  # ``finish`` may have closed it
+            # ``finish`` may already have closed the fault's span.
+            if action == "fault-ended" and fields["trial"] in self._fault_spans:
                 self._end_span(self._fault_spans.pop(fields["trial"]))
             elif action == "end" and self._root_span:
                 self._root_span["endTimeUnixNano"] = self._last_time_ns
@@ -94,6 +94,7 @@ class RunTrace:
     def _add_log_record(
         self, document: Mapping[str, Any], details: Mapping[str, Any], span: Message | None
     ) -> None:
+        """Emit an event's Elastic Common Schema document as a log record, linked to ``span`` if given."""
         event = document["event"]
         self.records.append(
             {

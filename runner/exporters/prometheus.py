@@ -34,11 +34,13 @@ def exposition(families: Iterable[Family]) -> str:
 
 
 def _labels(labels: Mapping[str, str]) -> str:
+    """Format labels as ``{name="value",…}``, or return "" if there are none."""
     pairs = ",".join(f'{name}="{_escaped(value)}"' for name, value in labels.items())
     return f"{{{pairs}}}" if pairs else ""
 
 
 def _escaped(value: str) -> str:
+    """Escape a label value for the exposition format, replacing characters that UTF-8 cannot encode."""
     plain = value.encode("utf-8", "replace").decode()
     return plain.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
 
@@ -99,8 +101,9 @@ class StoredMetrics(ABC):
 
     def send(self, events: Sequence[Event]) -> float:
         """Store the metrics, and return the seconds until they must be renewed."""
-        for event in events if events is not self._last_batch else ():  # a retried batch is already counted
-            self._metrics.feed(event)
+        if events is not self._last_batch:  # a retried batch is already counted
+            for event in events:
+                self._metrics.feed(event)
         self._last_batch = events
         now = time.clock_gettime(time.CLOCK_REALTIME)
         updated = Family(UPDATED, "gauge", "Time at which Seatrial last wrote these metrics.", (({}, now),))
@@ -122,9 +125,8 @@ class Textfile(StoredMetrics):
         self._path = path
 
     def _store(self, text: str) -> None:
-        temporary = self._path.with_name(
-            f".{self._path.name}.{os.getpid()}"
-        )  # the collector reads only *.prom
+        # The collector reads only *.prom, so it never sees the incomplete file.
+        temporary = self._path.with_name(f".{self._path.name}.{os.getpid()}")
         try:
             temporary.write_text(text, encoding="utf-8")
             temporary.replace(self._path)

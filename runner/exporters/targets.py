@@ -50,6 +50,7 @@ def exporter_of(text: str) -> ExporterFactory:
 def label(text: str) -> str:
     """Name an invalid target in a message. Its address is left out, because it may contain a credential."""
     kind = re.split(r"\W", text)[0]
+    # These kinds take a port or a path, which is safe to show unless it looks like a URL.
     return text if kind in ("prometheus", "textfile", "ecs") and "//" not in text else kind
 
 

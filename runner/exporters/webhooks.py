@@ -50,11 +50,15 @@ class Webhook:
         self._pause_s = rest_s
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Post the events' notices, or defer them if rate-limited. Raises RetryableError, PermanentError."""
+        """Post the events' notices and return None. If rate-limited, defer them and return the delay.
+
+        Raises RetryableError, PermanentError.
+        """
         # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
-            self._pending_notices += [n for event in events for n in self._notices.of(event)]
+            self._pending_notices += [notice for event in events for notice in self._notices.of(event)]
             self._last_batch = events
+        # Only a new message consults the rate limiter. A retry of unsent payloads does not.
         if self._pending_notices and not self._unsent_bodies and (rest_s := self._pause_s()) > 0:
             return rest_s
         # ``close`` only flushes the pending notices; the webhook stays usable.
@@ -78,11 +82,11 @@ class Webhook:
         try:
             send_request("POST", self._url, text, self._headers)
         except HttpStatusError as error:
-            self._refused.append(": ".join(t for t in (str(error), reason(error.body)) if t))
+            self._refused.append(": ".join(part for part in (str(error), reason(error.body)) if part))
 
 
 def _register_address(url: str) -> None:
-    """Register the parts of a webhook URL that authorise a request."""
+    """Register a webhook URL's secrets for redaction: its password, and long parts of its path and query."""
     address = urlsplit(url)
     register(address.password or "")
     for part in re.split(r"[/?&=]", f"{address.path}?{address.query}"):

@@ -24,6 +24,7 @@ def register(secret: str) -> str:
 
     The last part of ``user:password`` or ``Scheme token`` is also a secret by itself.
     """
+    # The whole secret, the part after the first colon, and the part after the first space.
     parts = [secret, secret.partition(":")[2], secret.partition(" ")[2]]
     if ":" in secret:  # a login is sent in base64, which a server may encode once more
         parts.append(b64encode(secret.encode(errors="replace")).decode())

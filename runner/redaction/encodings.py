@@ -31,6 +31,7 @@ def decoded(text: str) -> tuple[str, Sequence[int]]:
             parts.append(text[consumed:start])
             offsets += range(consumed, start)
         value, consumed = _decode_escape(match), match.end()
+        # Skip escapes that decode to nothing, and a space that follows another.
         if value and not (value == " " and parts and parts[-1].endswith(" ")):
             parts.append(value)
             offsets += [start] * len(value)
@@ -47,6 +48,7 @@ def _decode_escape(match: re.Match[str]) -> str:
         return ""
     if kind in ("space", "blank"):
         return " "
+    # ``%41`` or ``\x41``: the last two characters are the byte in hex.
     if kind in ("percent", "byte"):
         data = bytes.fromhex(match[0][-2:])
     # A UTF-16 surrogate pair: two Unicode escapes that form one character.
@@ -55,6 +57,7 @@ def _decode_escape(match: re.Match[str]) -> str:
     else:
         character = chr(int(match[kind], 16)) if kind == "unit" else html.unescape(match[kind])
         data = character.encode(errors="surrogatepass")
+    # Latin-1 gives one character per byte.
     return " " if data.isspace() or data == b"+" else data.decode("latin-1").replace("\\", "")
 
 
@@ -66,7 +69,9 @@ def binary_forms(secret: str) -> Iterator[str]:
     for shift in range(3):
         for alphabet in (b"+/", b"-_"):
             text = b64encode(bytes(shift) + data, alphabet).decode()
-            # The first and last digits depend on the neighbouring bytes.
-            first, last = -(-8 * shift // 6), 8 * (shift + len(data)) // 6
+            # A base64 digit holds 6 bits. Digits at either end may also depend on the neighbouring bytes, so
+            # round the secret's first bit up, and its last bit down, to whole digits.
+            first_bit, end_bit = 8 * shift, 8 * (shift + len(data))
+            first, last = -(-first_bit // 6), end_bit // 6
             yield text[first:last]
-            yield text[first:]
+            yield text[first:]  # if the secret ends the encoded text

@@ -23,9 +23,10 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
     Return, for each rewritten log, how the byte offsets of its lines have shifted. A log that cannot be
     rewritten is deleted instead.
     """
+    if not REGISTRY:  # no credential is registered
+        return {}
     shifts = {}
-    # If no credential is registered, no file is read.
-    for path in sorted(folder.rglob("*")) if REGISTRY else ():
+    for path in sorted(folder.rglob("*")):
         with suppress(OSError):
             if (
                 path.is_file()
@@ -49,8 +50,10 @@ def _rewrite(path: Path) -> Shifts:
                 )
                 ends = zip(_line_ends(original, bytes_read), _line_ends(redacted, file.tell()), strict=False)
                 for old_end, new_end in ends:
-                    if new_end - old_end != (shifts[-1][1] if shifts else 0):
-                        shifts.append((old_end, new_end - old_end))
+                    # Record a line only where the accumulated shift changes.
+                    shift, previous_shift = new_end - old_end, shifts[-1][1] if shifts else 0
+                    if shift != previous_shift:
+                        shifts.append((old_end, shift))
                 bytes_read += len(original)
                 file.write(redacted)
         shutil.copymode(path, temporary)

@@ -103,13 +103,15 @@ class Redactor:
         """Redact one JSON token. ``match[1]`` is a string's content; it is None for an unquoted token."""
         if match[1] is None:
             return self._redact_value(match[0]) if match[0] not in ("true", "false", "null") else match[0]
+        # ``match[2]`` is the closing quote, with the colon if the string is a key.
         is_key = match[2].endswith(":") and bool(re.fullmatch(r"[a-z][a-zA-Z_]*", match[1]))
         return f'"{self.name(match[1]) if is_key else self._redact_value(match[1])}{match[2]}'
 
     def _redact_line(self, line: str) -> str:
         """Redact a line of text. In a Prometheus sample, the value is kept and the name is an identifier."""
         if metric := _METRIC.fullmatch(line):
-            return self.name(metric[1]) + _JSON_TOKEN.sub(self._redact_json_token, metric[2]) + metric[3]
+            name, labels, value = metric[1], metric[2], metric[3]
+            return self.name(name) + _JSON_TOKEN.sub(self._redact_json_token, labels) + value
         return self._redact_value(line)
 
     def _redact_value(self, text: str) -> str:
@@ -139,6 +141,7 @@ class Redactor:
         starts = (i for hit in anchor_hits for i in range(max(0, hit - _STRIDE + 1), hit + 1))
         fragments = ((i, i + FRAGMENT) for i in starts if text[i : i + FRAGMENT] in self._fragments)
         for start, end in _merged(fragments):
+            # A whole secret always matches, but a fragment not if it is an ordinary word or number.
             if text[start:end] in self._whole or not _is_ordinary(text[start:end]):
                 yield start, end
         for form, is_whole_word in self._short.items():
@@ -164,7 +167,9 @@ def _is_ordinary(fragment: str) -> bool:
 
 def _whole_escapes(text: str, start: int, end: int) -> Span:
     """Adjust a span so that it splits no backslash escape: JSON must stay JSON."""
-    start -= _is_escaped(text, start)
+    if _is_escaped(text, start):  # include the backslash that escapes the first character
+        start -= 1
+    # Leave out trailing backslashes, which may escape the character after the span.
     while end > start + 1 and text[end - 1] == "\\":
         end -= 1
     return start, end

@@ -42,6 +42,7 @@ def incident_lines(verdict: Entry) -> list[str]:
     texts, quoted = [], list(verdict.get("reasons", ()))
     for incident in verdict.get("incidents", ()):
         line = incident.get("log_line", "")
+        # Append the node's log line, unless a reason or an earlier incident already quotes it.
         is_unquoted = line and not any(line in text for text in quoted)
         texts.append(clean(f"{incident['text']}: {line}" if is_unquoted else incident["text"]))
         quoted.append(line)
@@ -80,14 +81,19 @@ def not_checked(spots: Iterable[Entry]) -> list[str]:
 
 
 def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
-    """Return a phrase such as ``a halt after crash`` and the remedy for each defect, whole runs first."""
+    """Return (phrase, remedy) for each defect in a verdict's blind spots or ``would_have_caught`` entries.
+
+    A phrase names the defect, its nodes and its periods, such as ``a halt at n1 after crash``.
+    """
     by_defect: dict[str, list[Entry]] = {}
+    # Defects with the cause ``unobserved`` come last. Otherwise, those that span the whole run come first.
     for entry in sorted(
         entries, key=lambda spot: (spot.get("cause") == "unobserved", spot["period"] != ALWAYS)
     ):
         by_defect.setdefault(entry["defect"], []).append(entry)
     phrases = []
     for defect, defect_spots in by_defect.items():
+        # Name the nodes only if every entry for this defect is limited to certain nodes.
         nodes = (
             [*dict.fromkeys(node for spot in defect_spots for node in spot["nodes"])]
             if all(spot.get("nodes") for spot in defect_spots)
@@ -118,5 +124,6 @@ def _format_periods(periods: Sequence[str]) -> str:
 
 
 def _join_with_or(steps: Sequence[str]) -> str:
+    """Join step names with "or". Those beyond ``MAX_STEPS`` are only counted."""
     more = len(steps) - MAX_STEPS
     return " or ".join([*steps[:MAX_STEPS], *([count(more, "more step")] if more > 0 else [])])

@@ -53,9 +53,8 @@ def tidy_table(
     parameter_columns, parameter_rows = parameter_cells(
         trials, (*TRIAL, *EXPECTATION, *PROVENANCE), as_written=as_written
     )
-    return [scenario_column, *parameter_columns, *other_trial_columns, *EXPECTATION, *PROVENANCE], list(
-        _rows(trials, parameter_rows)
-    )
+    heading = [scenario_column, *parameter_columns, *other_trial_columns, *EXPECTATION, *PROVENANCE]
+    return heading, list(_rows(trials, parameter_rows))
 
 
 def parameter_cells(
@@ -71,6 +70,7 @@ def parameter_cells(
         f"parameter_{parameter.column}" if parameter.column in ("scenario", *taken) else parameter.column
         for parameter in factors
     ]
+    # For each parameter, a mapping from a value's text to its cell.
     cells = [
         {text: _parameter_cell(parameter, text, as_written) for text in parameter.texts}
         for parameter in factors
@@ -103,6 +103,8 @@ def _rows(
         provenance = [trial["seatrial"], _programs_cell(trial["programs"])]
         provenance += [machine.get(name) for name in ("kernel", "name", "processors")]
         provenance += [trial[name] for name in ("started", "took_s", "sha256")]
+        # A trial without expectations still gets a row, with empty expectation cells. The last column of
+        # ``EXPECTATION`` is ``sampled_s``, which comes from the trial.
         for expectation in trial["expectations"] or [None]:
             cells = (
                 _expectation_cells(expectation, trial["verdict"])
@@ -142,9 +144,9 @@ def _parameter_cell(parameter: Factor, text: str, as_written: bool) -> object:
     number = parameter.numbers.get(text)
     if number is not None and as_written and not parameter.unit:
         return _Numeral(text)
-    return (
-        text if number is None or not parameter.is_exact else int(number) if number.is_integer() else number
-    )
+    if number is None or not parameter.is_exact:
+        return text
+    return int(number) if number.is_integer() else number
 
 
 def _cell(value: object) -> object:

@@ -38,6 +38,7 @@ class ExpectationStatus:
             for expectation in scenario.expect
             if not (scenario.undisturbed and expectation.phase == "during")
         ]
+        # Parts of one expectation share its name, so the judge knows each part by a unique number instead.
         parts = (part for expectation in applicable for part in _live_parts(expectation))
         self._parts = {str(index): part for index, part in enumerate(parts)}
         expect = tuple(replace(part, name=key) for key, part in self._parts.items())
@@ -48,6 +49,7 @@ class ExpectationStatus:
             for expectation in scenario.expect
             if expectation.phase != "before"
         )
+        # The longest window (``within`` plus ``hold``) that can follow a fault.
         self._longest_s = max(windows, default=0.0)
         self._every_s = (
             EVERY_S if sum(len(group.members) for group in scenario.network.groups) > SMALL_NETWORK else 0
@@ -99,14 +101,17 @@ class ExpectationStatus:
         """Return a window's row of the ``standing`` event. An announced failure remains ``violated``."""
         name = self._display_name(pending)
         has_failed = self._announced.get(name) in ("violated", "missed")
+        # A result is final once it has failed, or its window is no longer open and has no time left.
         settled = has_failed or (pending.state != "open" and not pending.left_s)
+        if has_failed:
+            answer = "violated"
+        elif pending.state == "held":
+            answer = "held"
+        else:
+            answer = pending.answer.value
         return {
             "name": name,
-            "answer": "violated"
-            if has_failed
-            else "held"
-            if pending.state == "held"
-            else pending.answer.value,
+            "answer": answer,
             "reason": pending.reason,
             "settled": settled,
             "closes": None if pending.left_s is None or settled else now + pending.left_s,
@@ -117,7 +122,7 @@ class ExpectationStatus:
         name, part = self._display_name(pending), self._parts[pending.name]
         if pending.phase == "after":
             yield from self._recovery_notices(name, pending, now)
-        elif pending.phase == "before" or name in self._announced:
+        elif pending.phase == "before" or name in self._announced:  # a violation is announced only once
             return
         elif _can_still_occur(part.that):
             yield from self._waiting_notices(name, pending, now)
@@ -130,19 +135,26 @@ class ExpectationStatus:
                 yield f"{name} is violated: {pending.reason}", "bad"
 
     def _is_faulted(self, pending: Pending, now: float) -> bool:
-        """Return whether a ``during`` fault has taken effect and is not between two flaps."""
+        """Return whether the fault of a ``during`` window has taken effect and is not between two flaps.
+
+        For a window of any other phase, return True: it does not depend on a fault.
+        """
         if pending.phase != "during":
             return True
         history = self._judge.history
-        delay_s = within_and_hold(self._parts[pending.name], self._units)[0] + EDGE_S
+        # The expectation applies only ``within`` after the fault, plus a margin at the window's edge.
+        within_s, _ = within_and_hold(self._parts[pending.name], self._units)
+        delay_s = within_s + EDGE_S
         spans = [
             (interval.start, interval.end or inf)
             for interval in history.occurrences[pending.occurrence].intervals
         ]
-        if spans and (start := max(span_start for span_start, _ in spans)) < (
-            end := min(span_end for _, span_end in spans)
-        ):
-            spans = [(start, end)]  # a gradual fault counts once it has reached all its targets
+        if spans:
+            last_start = max(span_start for span_start, _ in spans)
+            first_end = min(span_end for _, span_end in spans)
+            # If all spans overlap, the fault is gradual. It counts once it has reached all its targets.
+            if last_start < first_end:
+                spans = [(last_start, first_end)]
         # Find the agents' change that started each current span; ``done`` is when it was complete.
         changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)
         return any(change and change.done + delay_s <= now for change in changes)
@@ -167,7 +179,7 @@ class ExpectationStatus:
                 yield f"{name} is no longer met: {pending.reason}", "bad"
         elif announced is None and pending.state == "open":
             yield from self._waiting_notices(name, pending, now)
-        elif announced is None:
+        elif announced is None:  # the window closed before the expectation was met
             is_unknown = pending.answer is Answer.UNKNOWN
             self._announced[name] = "unknown" if is_unknown else "missed"
             reason = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
@@ -189,9 +201,8 @@ def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
     groups: dict[bool, list[That]] = {}
     for expression in conjuncts(expectation.that):
         if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(expression)):
-            groups.setdefault(expectation.phase != "after" and _can_still_occur(expression), []).append(
-                expression
-            )
+            awaits_event = expectation.phase != "after" and _can_still_occur(expression)
+            groups.setdefault(awaits_event, []).append(expression)
     yield from (replace(expectation, that=All(tuple(group))) for group in groups.values())
 
 

@@ -66,6 +66,7 @@ def format_duration(seconds: float | None) -> str:
     """Format a duration as ``20 ms``, ``2.4 s`` or ``3 m 20 s``, or None as a dash."""
     if seconds is None:
         return "–"
+    # The limits lie just below 100 ms and 120 s, so that a value that rounds up gets the larger unit.
     if seconds and abs(seconds) < 0.0995:
         return f"{seconds * 1000:.0f} ms"
     if abs(seconds) < 119.95:

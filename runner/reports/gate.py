@@ -38,6 +38,7 @@ def render_text(
             f"{paint(f'{status:<14}', _STATUS_TONES.get(status, 'yellow'))}  {evidence}"
         )
     rows = [row(series) for series in gate["series"]]
+    # The other columns and the gaps take about 54 characters. Names get the rest, but at least 12.
     name_width = min(max(len(cells[0]) for cells in [HEADING, *rows]), max(width - 54, 12))
     lines += [
         "",
@@ -66,7 +67,10 @@ def markdown(gate: Mapping[str, Any]) -> str:
 
 
 def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
-    """Describe the incidents that no verdict counted, and the blind spots, of which at most ``limit``."""
+    """Return a gate's warnings: incidents that no verdict counted, then at most ``limit`` blind spots.
+
+    Scenarios with the same blind spot share a line. A last line names what was not analysed, if anything.
+    """
     incidents = [
         clean(f"warning: {incident['trial']}: {incident['text']}") for incident in gate.get("incidents", ())
     ]
@@ -99,7 +103,8 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
     rows = []
     for rule in gate.get("rules", ()):
         shown = rule["evidence"]
-        if most and len(shown) > most:  # the last two name the baseline and the test
+        # Replace the middle statements with their count. The last two name the baseline and the test.
+        if most and len(shown) > most:
             shown = [*shown[: most - 3], f"{len(shown) - most + 1} more in gate.json", *shown[-2:]]
         rows.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
     return rows
@@ -125,6 +130,7 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     and its baseline.
     """
     conclusive = series["held"] + series["violated"]
+    # ``holds`` is the pass rate's confidence interval, and ``before_s`` the baseline's median recovery time.
     low, high = series["holds"]["low"], series["holds"]["high"]
     recoveries = series["recoveries"].values()
     slowest = max(recoveries, key=_slowness, default=None)

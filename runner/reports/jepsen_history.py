@@ -24,15 +24,9 @@ def jepsen_history(operations: Iterable[Operation]) -> Iterator[str]:
     for process, operation in _with_processes(operations):
         events.append((operation.start, False, process, "invoke", operation))
         is_failed_read = operation.kind == READ and operation.outcome != OK
-        events.append(
-            (
-                operation.end,
-                True,
-                process,
-                "fail" if is_failed_read else _TYPES.get(operation.outcome, "fail"),
-                operation,
-            )
-        )
+        # A read changes nothing, so one with an unknown outcome counts as failed.
+        completion_type = "fail" if is_failed_read else _TYPES.get(operation.outcome, "fail")
+        events.append((operation.end, True, process, completion_type, operation))
     for index, (t, _, process, event_type, operation) in enumerate(
         sorted(events, key=lambda event: event[:3])
     ):
@@ -51,6 +45,7 @@ def _with_processes(operations: Iterable[Operation]) -> Iterator[tuple[int, Oper
 
     A write with an unknown outcome never frees its process.
     """
+    # Two heaps: (end time, process) of the operations in flight, and the free process numbers.
     busy: list[tuple[float, int]] = []
     free: list[int] = []
     unused = count()

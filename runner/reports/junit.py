@@ -46,12 +46,15 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
         suite = ET.SubElement(root, "testsuite", name=name)
         for trial in (trial for trial in gate["trials"] if trial["series"] == series["name"]):
             outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
-            outcome_tag = "failure" if trial["left_unwell"] else outcome_tag
-            outcome_tag = "" if gate["answer"] == "launch" else outcome_tag
+            if trial["left_unwell"]:  # the trial left the network unhealthy
+                outcome_tag = "failure"
+            if gate["answer"] == "launch":
+                outcome_tag = ""
             label = f"{name} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
             reasons = [str(reason) for reason in trial["reasons"]]
             case = _case(name, label, outcome_tag, reasons[0] if reasons else "", reasons[1:])
             case.set("time", f"{trial['took_s']:.3f}")
+            # A tolerated trial passes, and its real verdict is only attached as output.
             if not outcome_tag and trial["verdict"] != "held":
                 ET.SubElement(case, "system-out").text = _xml_text(
                     "\n".join([str(trial["verdict"]), *reasons])
@@ -60,6 +63,7 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
         suite.set("tests", str(len(suite)))
         suite.set("failures", str(sum(element.find("failure") is not None for element in suite)))
         suite.set("errors", str(sum(element.find("error") is not None for element in suite)))
+    # A last suite has a single case for the gate's decision.
     answer = ET.SubElement(root, "testsuite", name="answer", tests="1", failures="0", errors="0")
     kind = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
     answer.append(_case("answer", str(gate["answer"]), kind, "; ".join(map(str, gate["reasons"]))))
@@ -76,10 +80,8 @@ def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None) -> ET.El
     cases = [_expectation_case(name, expectation) for expectation in verdict.get("expectations", ())]
     cases += [_fault_case(name, fault) for fault in verdict.get("faults", ())]
     # A case has a child element only if it is a failure or an error.
-    if not any(len(case) for case in cases) and (verdict.get("verdict"), verdict.get("exit_code", 0)) != (
-        "held",
-        0,
-    ):
+    all_cases_pass = not any(len(case) for case in cases)
+    if all_cases_pass and (verdict.get("verdict"), verdict.get("exit_code", 0)) != ("held", 0):
         cases.append(_case(name, "verdict", "error", "; ".join(verdict.get("reasons", ())) or "no verdict"))
     suite.set("tests", str(len(cases)))
     suite.set("failures", str(sum(case.find("failure") is not None for case in cases)))

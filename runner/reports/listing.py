@@ -57,12 +57,8 @@ def _inside_run(file: Path, top: Path) -> bool:
 def _is_scenario(file: Path) -> bool:
     """Return False for files that are clearly network definitions, Compose files or Kubernetes manifests."""
     with suppress(OSError):
-        return (
-            re.search(
-                rb"^(driver|apiVersion|services):", input_files.read_bytes(file, MAX_BYTES), re.MULTILINE
-            )
-            is None
-        )
+        content = input_files.read_bytes(file, MAX_BYTES)
+        return re.search(rb"^(driver|apiVersion|services):", content, re.MULTILINE) is None
     return True
 
 

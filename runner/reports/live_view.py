@@ -40,7 +40,10 @@ def frame(
     height: int,
     paint: Paint,
 ) -> list[str]:
-    """Render at most ``height`` lines of ``width`` visible columns. ``now`` is on the run clock."""
+    """Render the live view: the run's status, then as many of the latest progress lines as fit.
+
+    The result has at most ``height`` lines of ``width`` visible columns. ``now`` is on the run clock.
+    """
     status_lines = [
         _title(scene, now, width, paint),
         *_timeline(scene, now, width, paint),
@@ -64,6 +67,7 @@ def frame(
 
 
 def _tone(line: ProgressLine) -> tuple[str, ...]:
+    """Return the colour styles for a progress line's tone."""
     return {"good": ("green",), "bad": ("red",), "warn": ("yellow",)}.get(line.tone, ())
 
 
@@ -72,6 +76,7 @@ def _title(scene: RunState, now: float, width: int, paint: Paint) -> str:
     name = clean(scene.run.get("scenario", {}).get("name", ""))
     timeline_s = scene.timeline(now)
     clock = f"{now:.0f} s" if timeline_s is None else f"{timeline_s:+.1f} s"
+    # Add the timeline's length: from the steady state (``zero``) until the last window closes.
     if timeline_s is not None and scene.zero is not None and scene.until is not None and scene.until > now:
         clock += f" of {scene.until - scene.zero:.0f} s"
     right = f"seed {scene.run.get('seed', '–')}  {clock}"
@@ -84,7 +89,8 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
     steps = [event for event in scene.steps.values() if event.get("start") is not None]
     if scene.zero is None or not steps:
         return []
-    zero = scene.zero
+    zero = scene.zero  # the start of the timeline, on the run's clock
+    # The axis covers the present, all faults (5 s of an open-ended one) and the last window (``until``).
     last_end = max(
         [now, *(event["end"] if event.get("end") is not None else event["start"] + 5 for event in steps)]
     )
@@ -93,6 +99,7 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
     columns = width - label_width - 4
     columns_per_s = columns / max(until - zero, 1e-9)
     marker = min(int((now - zero) * columns_per_s), columns - 1)
+    # If there are too many faults for the lanes, those that have ended are dropped first.
     shown = sorted(
         steps, key=lambda event: (event.get("end") is not None and event["end"] < now, event["start"])
     )[:MAX_LANES]
@@ -103,11 +110,8 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
         cells = ["━" if start <= i < max(end, start + 1) else "·" for i in range(columns)]
         if 0 <= marker < columns:
             cells[marker] = "▼" if start <= marker < end else "│"
-        style = (
-            ("yellow",)
-            if step["start"] <= now and (step.get("end") is None or now < step["end"])
-            else ("dim",)
-        )
+        is_active = step["start"] <= now and (step.get("end") is None or now < step["end"])
+        style = ("yellow",) if is_active else ("dim",)
         lines.append(
             f" {truncate(clean(step['trial']), label_width):<{label_width}}  {paint(''.join(cells), *style)}"
         )
@@ -131,6 +135,7 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     ]
     running = len(scene.running())
     parts = [paint(f"{running} running", "green")]
+    # Reserve 22 columns for the line's label and running count. A group needs more than 12 to be shown.
     free_width = width - 22
     for label, nodes, tone in groups:
         if nodes and free_width > 12:
@@ -152,6 +157,7 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     ]
     if heights:
         lines.append(f" height      {min(heights):g} to {max(heights):g}")
+    # Coloured lines are not truncated, because that could cut an escape sequence.
     return [line if paint.on else truncate(line, width) for line in lines]
 
 

@@ -63,14 +63,15 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
     distinct = dict.fromkeys(texts)
     parsed = {text: _parse_number(text) for text in distinct if text}
     units = {number[1] for number in parsed.values() if number}
+    # The parameter is numeric only if every value parses as (number, unit), and all share one unit.
     if parsed and all(parsed.values()) and len(units) == 1:
         numbers = {text: number[0] for text, number in parsed.items() if number}
         # Two spellings of one plain number, such as 1.1 and 1.10, are labels.
         if (unit := units.pop()) or len(set(numbers.values())) == len(numbers):
-            return Factor(
-                name, tuple(sorted(distinct, key=lambda value: numbers.get(value, -1e300))), numbers, unit
-            )
-    return Factor(name, tuple(sorted(distinct)), {})
+            # The unset value has no number, and sorts first.
+            ordered = sorted(distinct, key=lambda value: numbers.get(value, -1e300))
+            return Factor(name, tuple(ordered), numbers, unit)
+    return Factor(name, tuple(sorted(distinct)), numbers={})
 
 
 def _parse_number(text: str) -> tuple[float, str] | None:
@@ -78,7 +79,9 @@ def _parse_number(text: str) -> tuple[float, str] | None:
     match = re.fullmatch(rf"([+-]?{NUMBER}) ?([A-Za-z%][A-Za-z%/]*)?", text)
     if match is None or _COMMIT_HASH.fullmatch(text):
         return None
-    unit, size = _UNITS.get(match[2] or "", ((match[2] or "").removesuffix("s"), 1.0))
+    written_unit = match[2] or ""
+    # An unknown unit is kept without its plural, so that "1 epoch" and "2 epochs" share a unit.
+    unit, size = _UNITS.get(written_unit, (written_unit.removesuffix("s"), 1.0))
     return round(float(match[1]) * size, 9), unit
 
 

@@ -18,14 +18,16 @@ def format_peer_comparison(graph: str, found: PeerComparison) -> str:
         worst = found["without_traffic"][0]
         longest = f"{worst['node']} listed {worst['peer']} for {format_duration(worst['duration_s'])}"
         parts = [f"{count(found['without_traffic_count'], 'listed peer')} without traffic ({longest})"]
+    # For each node, ``detection`` has how many peers it lost, how many it noticed, and its longest delay.
     if nodes := found["detection"]:
         noticed = sum(stats["noticed"] for stats in nodes.values())
         lost = sum(stats["lost"] for stats in nodes.values())
         slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
         took_s = nodes[slowest]["max_s"]
-        slowest_text = (
-            f", slowest {slowest} in {format_duration(took_s)}" if took_s else " at once" if noticed else ""
-        )
+        if took_s:
+            slowest_text = f", slowest {slowest} in {format_duration(took_s)}"
+        else:
+            slowest_text = " at once" if noticed else ""
         parts.append(f"{noticed} of {count(lost, 'lost peer')} noticed{slowest_text}")
     if found["not_compared"]:
         parts.append(f"no list from {format_names(found['not_compared'], 3)}")

@@ -55,11 +55,12 @@ def plot(summary: Mapping[str, Any], *, quantities: Sequence[str] = (), caption:
 
 def plot_rows(summary: Mapping[str, Any]) -> list[str]:
     """Render each row of the default plot as a document of its own, without the caption."""
-    figure = _layout(summary, ())
-    return [_document(replace(figure, rows=[row]), "", row.measured) for row in figure.rows]
+    figure = _layout(summary, quantities=())
+    return [_document(replace(figure, rows=[row]), caption="", name=row.measured) for row in figure.rows]
 
 
 def _scenario_names(summary: Mapping[str, Any]) -> str:
+    """Join the distinct scenario names of a summary's groups, ignoring groups of control trials."""
     return " ".join(
         dict.fromkeys(str(group["scenario"]) for group in summary["groups"] if not group["undisturbed"])
     )
@@ -101,12 +102,12 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
             _estimate_cell(estimate, f"{label(group, varied_names, alone=False)}: {metric.of}")
             for group, metric, estimate in measured
         ]
-        title = Metric(name, "", phase).title(())
-        rows.append(
-            _row(title, matching[0], [estimate for _, _, estimate in measured], [Panel("", [(0, cells)])])
-        )
-    names = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
-    return _Figure(Factor("", tuple(names), {}), rows, [])
+        # The categories name each metric's subject (``of``), so the row's title omits it.
+        title = Metric(name, of="", phase=phase).title(among=())
+        panel = Panel(title="", series=[(0, cells)])  # a single series, in the first style
+        rows.append(_row(title, matching[0], [estimate for _, _, estimate in measured], [panel]))
+    categories = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
+    return _Figure(Factor(name="", texts=tuple(categories), numbers={}), rows, series=[])
 
 
 def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
@@ -116,6 +117,7 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
     """
     factors = varied_factors(group["values"] for group in groups)
     name = groups[0]["scenario"] if groups else ""
+    # If no parameter varies, the x axis has a single category: the scenario's name.
     x_factor = max(
         factors, key=lambda parameter: (parameter.is_number, len(parameter.texts)), default=factor("", [name])
     )
@@ -123,6 +125,7 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
     series = next((parameter for parameter in others if len(parameter.texts) <= MAX_SERIES), None)
     panel_factors = [parameter for parameter in others if parameter is not series]
     rows = []
+    # None stands for the pass rate, which gets the last row.
     for metric in [*metrics, *([None] if has_pass_rate else [])]:
         panels = []
         for panel_values in itertools.product(*(parameter.texts for parameter in panel_factors)):
@@ -181,15 +184,21 @@ def _cell(group: Group, metric: Metric | None, x_value: str) -> Cell | None:
     if metric is not None:
         estimate = estimates(group).get(metric)
         return _estimate_cell(estimate, x_value) if estimate else None
-    conclusive, holds = group["held"] + group["violated"], group["holds"]
+    conclusive, interval = group["held"] + group["violated"], group["holds"]
     if not conclusive:
         return None
-    return Cell(x_value, 100 * group["held"] / conclusive, 100 * holds["low"], 100 * holds["high"])
+    return Cell(x_value, 100 * group["held"] / conclusive, 100 * interval["low"], 100 * interval["high"])
 
 
 def _estimate_cell(estimate: Estimate, at: str) -> Cell:
+    """Convert an estimate to the plot's data at the x value ``at``: median, interval and trial values."""
     return Cell(
-        at, estimate["median"], estimate["low"], estimate["high"], estimate["each"], estimate["trials"] > 1
+        at,
+        middle=estimate["median"],
+        low=estimate["low"],
+        high=estimate["high"],
+        each=estimate["each"],
+        has_interval=estimate["trials"] > 1,
     )
 
 
@@ -236,6 +245,7 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
 
 def _document(figure: _Figure, caption: str, name: str) -> str:
     """Draw a figure's legend, panels and caption, and return the SVG document."""
+    # ``over`` is the x-axis parameter. Many categories widen the panel, by ``CATEGORY`` each.
     panel_width = max(
         WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0
     )
@@ -252,7 +262,7 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
         y += HEIGHT + label_height
     for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):
         y += 12
-        drawing.text(4, y, text, "start", "#595959")
+        drawing.text(4, y, text, anchor="start", colour="#595959")
     body = "\n".join(drawing.parts)
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {y + 8:.0f}" width="{width:.0f}" '
@@ -265,10 +275,10 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
 def _x_label_layout(x_factor: Factor, panel_width: float) -> tuple[bool, float]:
     """Return whether the x-axis labels need rotating, and the height that they take."""
     longest = max(map(len, x_factor.texts), default=0)
-    if x_factor.is_number or longest * CHAR_WIDTH < (panel_width - LEFT - RIGHT) / max(
-        len(x_factor.texts), 1
-    ):
+    width_per_label = (panel_width - LEFT - RIGHT) / max(len(x_factor.texts), 1)
+    if x_factor.is_number or longest * CHAR_WIDTH < width_per_label:
         return False, 40.0
+    # Rotated labels are truncated to 34 characters, and drawn at 60 degrees.
     return True, 16 + min(longest, 34) * CHAR_WIDTH * math.sin(math.radians(60))
 
 
@@ -276,6 +286,7 @@ def _legend(drawing: Drawing, names: Sequence[str], width: float) -> float:
     """Draw the legend; return the y coordinate at which the panels start."""
     x, y = LEFT, 12.0 if names else 0.0
     for style, name in enumerate(names):
+        # An entry is a marker and a name. If it does not fit, start a new line.
         entry_width = 20 + len(name) * CHAR_WIDTH
         if x + entry_width > width and x > LEFT:
             x, y = LEFT, y + 14

@@ -26,8 +26,9 @@ class Scale:
 
     def at(self, value: float) -> float:
         """Return the coordinate of a value."""
-        low, high, value = (map(math.log, (self.low, self.high, value)) if self.is_log else
-                            (self.low, self.high, value))  # fmt: skip
+        low, high = self.low, self.high
+        if self.is_log:
+            low, high, value = math.log(low), math.log(high), math.log(value)
         fraction = (value - low) / (high - low) if high > low else 0.5
         return self.start + fraction * (self.end - self.start)
 
@@ -38,6 +39,7 @@ class Scale:
             steps = (1, 2, 5) if len(powers) < 4 else (1,)
             candidates = [step * 10.0**power for power in powers for step in steps]
         else:
+            # Round a sixth of the range up to 1, 2, 5 or 10 times a power of ten.
             rough_step = (self.high - self.low) / 6
             unit = 10.0 ** math.floor(math.log10(rough_step))
             step = next(
@@ -47,11 +49,13 @@ class Scale:
                 step * multiple
                 for multiple in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
             ]
+        # The factors keep a tick at either end in spite of floating-point errors.
         return [tick for tick in candidates if self.low * 0.999 <= tick <= self.high * 1.001]
 
 
 def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
     """Return the y axis: linear from 0, or logarithmic if the values span a wide range."""
+    # The factors leave a margin, so that no value lies on the frame.
     high, low = max(values, default=1.0), min(values, default=0.0)
     if low > 0 and high / low >= LOG_RATIO_Y:
         return Scale(low / 1.2, high * 1.2, bottom, top, is_log=True)
@@ -83,8 +87,9 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
     numbers, unit = of.numbers, of.unit
     low, high = min(numbers.values()), max(numbers.values())
     margin = min(margin, (right - left) * 0.12)
-    scale = Scale(low, high, left + margin, right - margin, low > 0 and high / low >= LOG_RATIO_X)
+    scale = Scale(low, high, left + margin, right - margin, is_log=low > 0 and high / low >= LOG_RATIO_X)
     unit_size = 1.0
+    # Label long durations in hours or minutes, if even the shortest reaches that unit.
     if unit == "s":
         unit, unit_size = next(
             ((larger_unit, unit_s) for larger_unit, unit_s in _LENGTHS if low >= unit_s), (unit, unit_size)
@@ -96,5 +101,5 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
         positions,
         {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()},
         name,
-        True,
+        is_number=True,
     )

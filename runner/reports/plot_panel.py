@@ -89,7 +89,10 @@ class Row:
         ]
 
     def censored_label(self) -> str:
-        """Return the label of the plot strip for censored trials."""
+        """Return the label of the plot strip for censored trials, such as ``> 30``.
+
+        It is ``never`` if they share no deadline, or if a plotted value exceeds it.
+        """
         limit = self.limit_s
         return "never" if limit is None or limit < max(self.uncensored(), default=0.0) else f"> {limit:g}"
 
@@ -130,6 +133,7 @@ def draw(
     The x axis is at ``bottom``. ``turn`` rotates its labels.
     """
     left, frame_top = x + LEFT, y + TOP if panel.title else y + 6
+    # Censored trials get a strip above the y scale. ``row.top`` is a fixed axis maximum, if any.
     top = frame_top + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
@@ -144,6 +148,7 @@ def draw(
     on.line(left, frame_top, left, bottom)
     _draw_y_title(on, row.measured, x, frame_top, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
+    # Shift the series sideways around each x value, so that their markers do not overlap.
     series_spacing = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for position, (style, cells) in enumerate(panel.series):
         x_offset = series_spacing * (position - (len(panel.series) - 1) / 2)
@@ -231,6 +236,7 @@ def _draw_trials(
     is_single = len(cell.each) == 1
     if is_single and cell.middle is not None:
         return
+    # Draw the trials to the right of the median, staggered in three columns so that equal values show.
     x += 0 if is_single else 7
     shapes = [
         f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'

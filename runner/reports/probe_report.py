@@ -14,11 +14,13 @@ _RESPONSE_CHARS = 600
 
 def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = False) -> str:
     """Show each exchange. Unless ``full``, one node represents all that have the same result."""
+    # A section has the exchanges of one role with one node.
     sections: dict[tuple[str, str], list[Exchange]] = {}
     for exchange in exchanges:
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
     exchanges_by_result: dict[str, list[list[Exchange]]] = {}
     for (role, node), section in sections.items():
+        # Results are equal if they have the same errors, fact names and missing facts. Values may differ.
         results = [(item.error, list(item.facts), item.missing) for item in section]
         exchanges_by_result.setdefault(repr((role, node if full else results)), []).append(section)
     lines = []

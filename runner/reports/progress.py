@@ -100,7 +100,7 @@ class ProgressReporter:
     # --- before the steady state ------------------------------------------------------------------
 
     def _on_run(self, event: Event) -> list[ProgressLine]:
-        """Announce the scenario, the size of its network and the seed, once."""
+        """Announce the scenario, the size of its network and the seed, for the first ``run`` event only."""
         if "run" in self._reported:  # written again once the nodes have addresses
             return []
         self._reported["run"] = "told"
@@ -167,6 +167,7 @@ class ProgressReporter:
 
     def _on_model(self, event: Event) -> list[ProgressLine]:
         """Report the steps that start or end with a state change, and await evidence for each."""
+        # ``asked`` is the time for which the change was scheduled, and ``trial`` names a fault occurrence.
         due = float(event.get("asked", event["t"]))
         starts = [step for step in self.scene.steps.values() if _is_near(step.get("start"), due)]
         ends = [
@@ -189,6 +190,7 @@ class ProgressReporter:
         for step in starts:
             lines += self._await_evidence(step, began=True, at=at)
         for step in ends:
+            # Stop awaiting evidence of the fault's start, and await that of its heal instead.
             self._proofs = [pending for pending in self._proofs if pending.occurrence != step["trial"]]
             lines += self._await_evidence(step, began=False, at=at)
         return lines + [
@@ -196,10 +198,14 @@ class ProgressReporter:
         ]
 
     def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
-        """Register the observations needed to confirm that the step is active, or healed."""
+        """Register the observations needed to confirm that a step is active (``began``), or healed.
+
+        Nothing blocks. Return a line for each claim that the observations since ``at`` already confirm.
+        """
         lines: list[ProgressLine] = []
-        # Under churn, each join and leave is reported separately.
-        for claim in step.get("claims", ()) if step.get("kind") != "churn" else ():
+        if step.get("kind") == "churn":  # each join and leave is reported separately
+            return lines
+        for claim in step.get("claims", ()):
             # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
             if claim == "cut":
                 old, new = (self._before, self.scene.cuts) if began else (self.scene.cuts, self._before)
@@ -215,7 +221,9 @@ class ProgressReporter:
             else:
                 continue
             if subjects:
-                pending = _PendingEvidence(str(step["trial"]), claim, len(subjects), subjects, began, at)
+                pending = _PendingEvidence(
+                    str(step["trial"]), claim, of=len(subjects), waits=subjects, began=began, since=at
+                )
                 self._proofs.append(pending)
                 # Observations made while a change is being applied precede it in the journal.
                 for subject in sorted(subjects):
@@ -231,7 +239,10 @@ class ProgressReporter:
     def _record_evidence(
         self, claim: str, subject: Any, *, began: bool, at: float | None = None
     ) -> list[ProgressLine]:
-        """Record an observation; return a line for each fault whose evidence it completes."""
+        """Record that a pair or node (``subject``) confirms a claim's start (``began``) or its heal.
+
+        Return a line for each fault whose evidence is now complete. ``_proofs`` has the incomplete ones.
+        """
         lines = []
         self._seen[claim, subject, began] = self.scene.now if at is None else at
         for pending in list(self._proofs):
@@ -247,7 +258,7 @@ class ProgressReporter:
 
     def _verified_line(self, evidence: _PendingEvidence) -> ProgressLine:
         """Report that a fault's start or heal is verified by all the awaited observations."""
-        total = evidence.of
+        total = evidence.of  # the number of pairs or nodes that had to confirm it
         if evidence.began:
             observation = {
                 "cut": f"{total} of {total} monitored pairs cut",
@@ -267,6 +278,7 @@ class ProgressReporter:
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         """Count a heartbeat's loss or return as evidence that a cut is active or healed."""
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
+        # Remember whether the pair's heartbeat has ever passed: only then is its loss evidence of a cut.
         self._passed[pair] = through or self._passed.get(pair, False)
         return self._record_evidence("cut", pair, began=not through, at=event.get("since"))
 
@@ -278,6 +290,7 @@ class ProgressReporter:
         if not expected or self._swept is self.scene.state:
             return []
         self._swept = self.scene.state
+        # A pair whose heartbeats have never passed looks cut with or without the fault.
         unverifiable = sum(
             not passed and self.scene.cuts.severs(*pair) for pair, passed in self._passed.items()
         )
@@ -455,11 +468,9 @@ class ProgressReporter:
     def _on_heal(self, event: Event) -> list[ProgressLine]:
         """Report that all faults are being healed, unless the run is ending normally."""
         reason = event.get("why")
-        return (
-            []
-            if reason in ("plan", "end", *_EARLY)
-            else [self._line(f"healing everything ({reason})", "warn")]
-        )
+        if reason in ("plan", "end", *_EARLY):
+            return []
+        return [self._line(f"healing everything ({reason})", "warn")]
 
     def _on_healed(self, event: Event) -> list[ProgressLine]:
         return [self._line(f"NOT HEALED: {text}", "bad") for text in event.get("left", ())]
@@ -486,6 +497,7 @@ _EARLY = {"violated": "an expectation is definitively violated", "decided": "all
 
 
 def _is_near(planned: float | None, due: float) -> bool:
+    """Return whether a step's planned start or end matches the scheduled time of a state change."""
     return planned is not None and abs(planned - due) <= NEAR_S
 
 
@@ -501,6 +513,7 @@ def _describe_step(step: Event, state: RunState) -> str:
         return "an activity begins"
     sides = step.get("sides") or {}
     if sides:
+        # Targets on none of the partition's sides, such as an isolated node, are named before the colon.
         sideless = set(step.get("targets", ())).difference(*sides.values())
         targets = (
             f" {state.format_nodes(node for node in step['targets'] if node in sideless)}" if sideless else ""
@@ -508,6 +521,7 @@ def _describe_step(step: Event, state: RunState) -> str:
         return f"{kind}{targets}: " + ", ".join(
             f"{side} = {state.format_nodes(values)}" for side, values in sides.items()
         )
+    # ``draws`` has each randomly chosen field's value per node. Churn and damage do not show theirs.
     draws = {} if step.get("kind") in ("churn", "damage") else step.get("draws") or {}
     ranges = "".join(f", {field} {_format_range(field, values)}" for field, values in draws.items() if values)
     return f"{kind} {state.format_nodes(step.get('targets', ()))}{ranges}"
@@ -518,6 +532,7 @@ def _describe_blocked_ports(step: Event, change: Event) -> str:
     if "port_cut" not in step.get("claims", ()):
         return ""
     port_cuts = (change.get("state") or {}).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
+    # ``blocks`` are groups of nodes. Each cut is (index of a block, index of a block, ports).
     target_blocks = {
         i for i, block in enumerate(port_cuts["blocks"]) if set(block) & set(step.get("targets", ()))
     }
@@ -545,4 +560,6 @@ def _format_range(field: str, values_by_node: Mapping[str, float]) -> str:
 
 def _as_strings(value: Any) -> list[str]:
     """Convert a list, a single value or nothing to a list of strings."""
-    return [str(item) for item in value] if isinstance(value, list | tuple) else [str(value)] if value else []
+    if isinstance(value, list | tuple):
+        return [str(item) for item in value]
+    return [str(value)] if value else []

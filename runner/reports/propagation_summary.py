@@ -23,10 +23,12 @@ def propagation_note(found: Propagation) -> str:
     """State the resolution of the figures ``found``, and the nodes that they leave out."""
     omitted = len(found["incomplete_logs"])
     note = f"median times to reach a share of the nodes, ±{found['resolution_s']:.{_decimals(found)}f} s"
+    # Mention missing timestamps only if some lines have one, and the rest would not round to 0%.
     if 0 < (stamped := found.get("timestamped", 0.0)) < 0.995:
         note += f"; {1 - stamped:.0%} of the lines have no usable timestamp"
     return note + (f"; nodes left out because of incomplete logs: {omitted}" if omitted else "")
 
 
 def _decimals(propagation: Propagation) -> int:
+    """Return the decimal places for times in seconds: three if their resolution is finer than 10 ms."""
     return 3 if propagation["resolution_s"] < 0.01 else 2

@@ -42,12 +42,15 @@ class Quantity:
 def _propagation(share: str, *, is_default: bool = False) -> Quantity:
     """Define the quantity of the time in which messages reach a percentage of the nodes."""
     censored = f"the median message never reached {share} of the nodes"
-    return Quantity(f"time to {share} of nodes", "ms", "a 'propagates' check", censored, True, is_default)
+    label = f"time to {share} of nodes"
+    return Quantity(label, "ms", "a 'propagates' check", censored, has_phases=True, is_default=is_default)
 
 
 def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
+    """Define the quantity of a workload's latency at a percentile, such as ``p95``."""
     censored = "no request was acknowledged"
-    return Quantity(f"{percentile} latency", "ms", "a workload", censored, True, is_default)
+    label = f"{percentile} latency"
+    return Quantity(label, "ms", "a workload", censored, has_phases=True, is_default=is_default)
 
 
 QUANTITIES = {
@@ -82,7 +85,10 @@ class Metric(NamedTuple):
         return QUANTITIES[self.name]
 
     def title(self, among: Sequence[Metric]) -> str:
-        """Return the axis or table title. It names the subject if ``among`` has several."""
+        """Return the axis or table title, such as ``p50 latency of writes during faults (ms)``.
+
+        The subject (``of``) is named for a recovery, or if ``among`` has this quantity for another subject.
+        """
         subject = (
             f"of {self.of}" if any(other.name == self.name and other.of != self.of for other in among) else ""
         )
@@ -134,6 +140,7 @@ def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
         )
     if not phase:
         phase_preference = ("during", "before", "after", "")
+        # Choose one phase for each subject (``of``). The most preferred sorts last, and so wins.
         preferred = {
             metric.of: metric
             for metric in sorted(
@@ -183,4 +190,6 @@ def percent(confidence: float) -> str:
 def recovery_notes(groups: Sequence[Group]) -> list[str]:
     """Warn that a check on propagation recovers later than the messages do."""
     measured = {metric.name for group in groups for metric in estimates(group)}
-    return ["Recovery times of 'propagates' include its 'latency'"] * ({"recovery", "delivery"} <= measured)
+    if {"recovery", "delivery"} <= measured:
+        return ["Recovery times of 'propagates' include its 'latency'"]
+    return []

@@ -27,7 +27,12 @@ def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     median, low, high, worst = (
         _format_statistic(metric, estimate, key) for key in ("median", "low", "high", "worst")
     )
-    interval = "–" if measured == 1 else low if estimate["low"] is None else f"{low} to {high}"
+    if measured == 1:
+        interval = "–"
+    elif estimate["low"] is None:  # even the lower end is censored
+        interval = low
+    else:
+        interval = f"{low} to {high}"
     return trials, median, interval, worst, str(estimate["censored"] or "–")
 
 
@@ -50,7 +55,8 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
         for group, values in zip(groups, parameter_rows, strict=True):
             estimate = estimates(group).get(metric)
             measured, censored = (estimate["trials"], estimate["censored"]) if estimate else (0, 0)
-            counts = measured, censored, group["held"] + group["violated"] - measured, group["inconclusive"]
+            unmeasured = group["held"] + group["violated"] - measured
+            counts = measured, censored, unmeasured, group["inconclusive"]
             numbers = [
                 estimate and (float("inf") if estimate[key] is None else estimate[key]) for key in STATISTICS
             ]

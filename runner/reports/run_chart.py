@@ -41,18 +41,14 @@ def render_run_chart(events: Iterable[Mapping[str, Any]], verdict: Mapping[str, 
     """Render a run as an SVG document."""
     series = _extract_series(events)
     faults, expectations = verdict.get("faults") or [], verdict.get("expectations") or []
-    end = max(
-        [
-            series.end_s,
-            1.0,
-            *(
-                interval["healed_s"]
-                for fault in faults
-                for interval in fault["intervals"]
-                if interval.get("healed_s")
-            ),
-        ]
-    )
+    heal_times = [
+        interval["healed_s"]
+        for fault in faults
+        for interval in fault["intervals"]
+        if interval.get("healed_s")
+    ]
+    # The time axis covers all samples and verified heals, and at least a second.
+    end = max([series.end_s, 1.0, *heal_times])
     canvas = Canvas(-BEFORE_S, end)
     _draw_heading(canvas, verdict)
     _draw_faults(canvas, faults)
@@ -78,6 +74,7 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
         time_s = state.now - zero
         if event["event"] in ("sample", "model"):
             _append_change(series.components, time_s, state.components())
+            # The last observed reachability applies until an event brings a new one.
             reach = event.get("reach") or reach
             if reach:
                 _append_change(series.reached, time_s, _reachable(state, as_reach(reach)))
@@ -139,15 +136,23 @@ def _draw_faults(canvas: Canvas, faults: Sequence[Mapping[str, Any]]) -> None:
             canvas.bar(
                 start,
                 end,
-                canvas.y + 4,
-                13,
-                "fault",
-                f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}",
+                y=canvas.y + 4,
+                height=13,
+                kind="fault",
+                title=f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}",
             )
             if interval.get("effective_s") is not None:
+                # The solid bar ends at the verified heal, or for a permanent fault at the interval's end.
                 healed = _first_not_none(interval.get("healed_s"), end if fault.get("permanent") else None)
                 until = _first_not_none(healed, end)
-                canvas.bar(interval["effective_s"], until, canvas.y + 7, 7, "force", "verified active")
+                canvas.bar(
+                    interval["effective_s"],
+                    until,
+                    y=canvas.y + 7,
+                    height=7,
+                    kind="force",
+                    title="verified active",
+                )
         if fault.get("effective") is not True or fault.get("healed") is False:
             warning = "not healed" if fault.get("healed") is False else "not verified"
             last_end = _first_not_none((fault.get("intervals") or [{}])[-1].get("ended_s"), canvas.end_s)
@@ -189,12 +194,16 @@ def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
 
     def draw(canvas: Canvas, top: float) -> str:
         def y(value: float) -> float:
-            return top + 10 + (PLOT - 18) * (1 - (value - 1) / max(maximum - 1, 1))
+            """Map one component to the bottom of the plot, and the maximum to its top."""
+            top_margin, bottom_margin = 10, 8
+            fraction = (value - 1) / max(maximum - 1, 1)
+            return top + top_margin + (PLOT - top_margin - bottom_margin) * (1 - fraction)
 
         points, level = [], steps[0][1]
         for time_s, value in steps:
             points += [(canvas.x(time_s), y(level)), (canvas.x(time_s), y(value))]
             level = value
+        # Label both ends of the y axis in the left margin, lowered to centre the text on its value.
         canvas.text(LEFT - 10, y(1) + 4, "1", "soft small", "end")
         if maximum > 1:
             canvas.text(LEFT - 10, y(maximum) + 4, f"{maximum:g}", "soft small", "end")
@@ -213,8 +222,12 @@ def _heights_drawer(series: _Series) -> Drawer | None:
 
     def draw(canvas: Canvas, top: float) -> str:
         def y(value: float) -> float:
-            return top + 4 + (PLOT - 8) * (1 - (value - low) / max(high - low, 1e-9))
+            """Map the lowest height to the bottom of the plot, and the highest to its top."""
+            margin = 4
+            fraction = (value - low) / max(high - low, 1e-9)
+            return top + margin + (PLOT - 2 * margin) * (1 - fraction)
 
+        # Label both ends of the y axis in the left margin.
         canvas.text(LEFT - 10, y(low) + 3, f"{low:g}", "soft small", "end")
         canvas.text(LEFT - 10, y(high) + 9, f"{high:g}", "soft small", "end")
         if len(curves) <= MAX_CURVES:
@@ -252,6 +265,7 @@ def _envelope(
     lower: list[tuple[float, float]] = []
     for i, (time_s, name, value) in enumerate(changes):
         latest[name] = value
+        # Add a point only after the last change at each time.
         if i + 1 == len(changes) or changes[i + 1][0] != time_s:
             upper.append((time_s, max(latest.values())))
             lower.append((time_s, min(latest.values())))
@@ -279,15 +293,15 @@ def _draw_expectations(
         canvas.bar(
             start,
             end,
-            canvas.y + 5,
-            11,
-            f"window {tone}",
-            f"{row['name']}: {row.get('verdict')}: {row.get('reason')}",
+            y=canvas.y + 5,
+            height=11,
+            kind=f"window {tone}",
+            title=f"{row['name']}: {row.get('verdict')}: {row.get('reason')}",
         )
         recovery, label, marker_s = row.get("recovery_s"), str(row.get("verdict")), start
         if recovery is not None and row.get("phase") == "after":
             label, marker_s = f"recovered after {format_duration(recovery)}", start + recovery
-            canvas.bar(marker_s, marker_s, canvas.y + 3, 15, tone)
+            canvas.bar(marker_s, marker_s, y=canvas.y + 3, height=15, kind=tone)
         canvas.annotate(marker_s, canvas.y + 14, label, "small")
         canvas.y += LANE
     if len(rows) > MAX_EXPECTATIONS:
@@ -300,7 +314,11 @@ def _draw_expectations(
 def window(
     row: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], start_s: float, end_s: float
 ) -> tuple[float, float]:
-    """Return an expectation's window in timeline seconds, from its phase and its fault's intervals."""
+    """Return the window of an expectation (a ``row`` of the verdict) in timeline seconds.
+
+    ``start_s`` and ``end_s`` are the ends of the chart. If the verdict does not state the window, derive it
+    from the expectation's phase and its fault's intervals.
+    """
     if bounds := row.get("window_s"):
         return bounds[0], min(bounds[1], end_s)
     phase, fault_name = row.get("phase"), row.get("of") or ""
@@ -308,6 +326,7 @@ def window(
         return start_s, 0.0
     if phase == "always":
         return 0.0, end_s
+    # The expectation refers to all faults, to one occurrence (``split.2``), or to all those of a step.
     relevant = [
         fault
         for fault in faults
@@ -315,9 +334,11 @@ def window(
     ]
     intervals = [interval for fault in relevant for interval in fault.get("intervals") or ()]
     ends = [interval["ended_s"] for interval in intervals if interval.get("ended_s") is not None]
+    # An ``after`` window opens when the last fault ends. Without a deadline, it is drawn 3 s long.
     if phase == "after":
         opens = max(ends, default=0.0)
         return opens, min(opens + _first_not_none(row.get("within_s"), 3.0), end_s)
+    # A ``during`` window opens ``within_s`` after the first fault takes effect, and closes as the last ends.
     starts = [
         _first_not_none(interval.get("effective_s"), interval.get("started_s")) for interval in intervals
     ]

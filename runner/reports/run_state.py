@@ -51,6 +51,7 @@ class Cuts:
         group in both partitions are counted together, which avoids enumerating every pair.
         """
         own_group, seen_group = self.group_indexes(), seen.group_indexes()
+        # (Group in this partition, group in the observed one) → number of nodes. -1 means no group.
         node_counts: dict[tuple[int, int], int] = {}
         for name in among:
             key = (own_group.get(name, -1), seen_group.get(name, -1))
@@ -59,6 +60,7 @@ class Cuts:
         for (own_from, seen_from), senders in node_counts.items():
             for (own_to, seen_to), receivers in node_counts.items():
                 if (own_from, own_to) in self.cut:
+                    # Within one set of nodes, a node forms no pair with itself.
                     pairs = (
                         senders * receivers
                         if (own_from, seen_from) != (own_to, seen_to)
@@ -176,8 +178,10 @@ class RunState:
         if self._components is None:
             running, edges, participants = self.running(), self.overlay, self.participants
             if participants.declared:
+                # Keep the running clients of each participant that has a running client that carries votes.
                 linked = set(participants.whole(filter(participants.carries_votes, running)))
                 running = [node for node in running if node in linked]
+                # Connect each participant's clients to its first one.
                 internal = ((clients[0], node) for clients in participants.split(running) for node in clients)
                 edges = (*internal, *(edge for edge in edges if all(map(participants.carries_votes, edge))))
             self._components = connected(running, edges)

@@ -53,11 +53,15 @@ def summary(
     footer = _footer(verdict, directory, width, paint)
     # The terminal wraps a long path onto a second line; a truncated path would be useless.
     path_wraps = len(NEXT_STEPS + clean(directory)) > width
+    # The two tables share the lines that the prompt, header and footer leave, but get at least 8.
     max_lines = max(height - 1 - len(header) - len(footer) - path_wraps, 8)
-    required_lines = len(_expectation_table(verdict["expectations"], reasons, width, 0, paint))
-    max_fault_lines = min(
-        max_lines - required_lines, max(max_lines // 2, max_lines - 4 - len(verdict["expectations"]))
+    # With no room at all, the expectation table has only the rows that it never omits.
+    required_lines = len(
+        _expectation_table(verdict["expectations"], reasons, width, max_lines=0, paint=paint)
     )
+    # Faults get half of the lines, or more if a row per expectation and 4 further lines leave more.
+    spare_lines = max_lines - 4 - len(verdict["expectations"])
+    max_fault_lines = min(max_lines - required_lines, max(max_lines // 2, spare_lines))
     faults = _fault_table(verdict.get("faults", ()), width, max_fault_lines, paint)
     expectations = _expectation_table(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
     return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
@@ -87,6 +91,7 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
 
 
 def _blind_spots(verdict: Verdict, width: int) -> list[str]:
+    """Format what the run would have caught and what it did not check, as indented, wrapped lines."""
     texts = (f"{label}: {separator.join(items)}" for label, items, separator in sections(verdict))
     return [f"  {part}" for text in texts for part in _wrap_indented(text, width - 2)]
 
@@ -106,6 +111,7 @@ def _expectation_table(
     """
     if not rows:
         return ["", "  no expectations: the verdict covers only fault injection and healing"]
+    # The other columns and the gaps take 36 characters.
     name_width = min(
         max([len("expectation"), *(len(clean(expectation["name"])) for expectation in rows)]), width - 36
     )
@@ -119,12 +125,14 @@ def _expectation_table(
         entry = _expectation_lines(row, name_width, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
             entry = entry[:1]
+        # The first rows that did not hold are always shown.
         is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
-        if not is_required and len(lines) + len(entry) + (remaining > 1) > max_lines:
+        overflow_lines = 1 if remaining > 1 else 0  # room for "… and N more"
+        if not is_required and len(lines) + len(entry) + overflow_lines > max_lines:
             break
         coverage = _coverage_lines(row, width, paint) if row["verdict"] == "held" else []
         lines += entry + coverage
-        max_lines += len(coverage)
+        max_lines += len(coverage)  # coverage lines do not count towards the limit
         remaining -= 1
     if remaining:
         lines.append(
@@ -182,6 +190,7 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
     if not rows:
         return []
     labels = [clean(fault_label(row)) for row in rows]
+    # The other columns and the gaps take about 55 characters.
     label_width = min(max(len("fault"), *map(len, labels)), width - 55)
     heading = f"  {'fault':<{label_width}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
@@ -193,7 +202,8 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
         entry = [_fault_line(rows[i], truncate(labels[i], label_width), label_width, paint)]
         if evidence := _contrary_evidence(rows[i]):
             entry += [f"      {part}" for part in wrap(evidence, width - 6)]
-        if len(lines) + len(entry) + (shown < len(rows) - 1) > max_lines and shown:
+        overflow_lines = 1 if shown < len(rows) - 1 else 0  # room for "… and N more"
+        if len(lines) + len(entry) + overflow_lines > max_lines and shown:  # the first fault is always shown
             lines.append(f"  … and {count(len(rows) - shown, 'more fault')} (verdict.json)")
             break
         lines += entry
@@ -209,6 +219,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
     healed_s = max(
         (interval["healed_s"] for interval in intervals if interval.get("healed_s") is not None), default=None
     )
+    # ``effective`` and ``healed`` are True if verified, False if disproved, and None if unknown.
     is_effective = row.get("effective")
     effect_cell = ("not verified", "yellow")
     if is_effective is not None:
@@ -232,6 +243,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
 def _fault_line(row: Mapping[str, Any], label: str, label_width: int, paint: Paint) -> str:
     """Format a fault's table row: targets, verified start, verified heal and longest injection lag."""
     intervals, (effect_cell, heal_cell) = row.get("intervals", ()), evidence_cells(row)
+    # ``leaked_s`` is the injection lag: the time for which the fault should have been active but was not.
     lags = [interval["leaked_s"] for interval in intervals if interval.get("leaked_s") is not None]
     targets = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
     repeats = f" ×{len(intervals)}" if len(intervals) > 1 else ""
@@ -243,7 +255,10 @@ def _fault_line(row: Mapping[str, Any], label: str, label_width: int, paint: Pai
 
 
 def _contrary_evidence(row: Mapping[str, Any]) -> str:
-    """Describe the first evidence that contradicts the fault; return "" if there is none."""
+    """Explain why a fault is not verified or not healed: its reason, or else its first contrary evidence.
+
+    Return "" if the fault took effect and is not known to be unhealed, or if there is no explanation.
+    """
     if row.get("effective") is True and row.get("healed") is not False:
         return ""
     if row.get("reason"):
@@ -262,7 +277,11 @@ def recovery_by_group(verdict: Verdict) -> dict[str, str]:
 
 
 def format_recovery(value: Any, *, failed: bool = True) -> str:
-    """Format a node group's recovery: seconds, or a mapping with ``median_s`` and ``max_s``."""
+    """Format a node group's recovery: seconds, or a mapping with ``median_s`` and ``max_s``.
+
+    ``failed`` means that an ``after`` expectation was violated. Otherwise, nodes without a recovery time are
+    only "not seen to recover".
+    """
     if isinstance(value, Mapping):
         parts = [
             f"{key.removesuffix('_s')} {format_duration(seconds)}"
@@ -272,6 +291,7 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
         if not_recovered := value.get("not_recovered"):
             state = "not recovered" if failed else "not seen to recover"
             return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
+        # If the median and the maximum read the same, show that duration once, without its label.
         distinct = {part.split(" ", 1)[1] for part in parts}
         return distinct.pop() if len(distinct) == 1 else " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
@@ -313,7 +333,11 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
 
 
 def _resolution(verdict: Verdict) -> str:
-    """Format the resolution of recovery times, and the time since the planned end if it differs."""
+    """Format the resolution of recovery times, which is the sampling interval: ``(±0.5 s)``.
+
+    Add the slowest recovery as counted from the fault's planned end, if that exceeds its recovery time by
+    more than one sampling interval.
+    """
     sampled_s = verdict.get("sampled_s")
     if sampled_s is None:
         return ""
@@ -410,5 +434,6 @@ def slowest_recovery(verdict: Verdict) -> float | None:
 
 
 def _first_reason(verdict: Verdict | None, message: str) -> str:
+    """Return a verdict's first reason, or ``message`` if there is none."""
     reasons = verdict.get("reasons", ()) if verdict else ()
     return clean(reasons[0]) if reasons else clean(message)

@@ -80,10 +80,11 @@ class Canvas:
 
     def label(self, words: str, y: float) -> None:
         """Draw a lane's label in the left margin."""
-        self.text(LEFT - 10, y, truncate(clean(words), 22), "", "end")
+        self.text(LEFT - 10, y, truncate(clean(words), 22), anchor="end")
 
     def annotate(self, at_s: float, y: float, words: str, kind: str) -> None:
         """Draw text to the right of a time, or to its left near the right edge."""
+        # Allow 8 px per character.
         is_near_right_edge = self.x(at_s) > WIDTH - RIGHT - 8 * len(words)
         self.text(
             self.x(at_s) + (-6 if is_near_right_edge else 7),
@@ -97,6 +98,7 @@ class Canvas:
         """Draw the time axis, and a dashed vertical line at the steady state."""
         self.y += 8
         span = self.end_s - self.start_s
+        # Choose the shortest round interval that divides the axis into at most 12 parts, or else an hour.
         step_s = next(
             (
                 interval_s
@@ -114,6 +116,7 @@ class Canvas:
             self.text(x, self.y + 16, f"{tick_s} s", "soft small", "middle")
             tick_s += step_s
         zero = self.x(0)
+        # Insert the line first, so that it lies behind all else. It starts below the heading.
         self.parts.insert(
             0, f'<line x1="{zero:.1f}" x2="{zero:.1f}" y1="56" y2="{self.y:.1f}" class="zero"/>'
         )

@@ -14,6 +14,7 @@ def wrap(text: str, width: int) -> str:
         if len(line) <= width:
             lines.append(line)
             continue
+        # An indented line with a {…} or […] value is a YAML example.
         if re.match(r"  (- )?(\w+: )?[{\[]", line):
             lines += _wrap_yaml(line, width)
             continue
@@ -36,6 +37,7 @@ def _wrap_yaml(line: str, width: int) -> list[str]:
     first, *rest = line.split(", ")
     lines = [first]
     for part in rest:
+        # The 3 characters are the ", " before the part and a comma after it.
         if len(lines[-1]) + len(part) + 3 > width:
             lines[-1] += ","
             lines.append(f"      {part}")

@@ -22,18 +22,19 @@ def render_text(
     paint = paint or Paint()
     table = rows(summary)
     held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
+    # The fixed columns and the gaps take about 48 characters. The group's label (column 0) gets up to three
+    # fifths of the rest, and the expectation's name (column 3) what remains, or up to 12 if that is more.
     free_width = width - 48 - held_width
-    # Columns 0 and 3 have the group's label and the expectation's name.
-    natural_widths = [
+    label_width, natural_name_width = (
         min(max(len(cells[column]) for cells in [HEADING, *table]), limit)
         for column, limit in ((0, free_width * 3 // 5), (3, free_width))
-    ]
-    name_width = min(natural_widths[1], max(free_width - natural_widths[0], 12))
+    )
+    name_width = min(natural_name_width, max(free_width - label_width, 12))
 
     def format_row(row: Sequence[str]) -> str:
         name, held, pass_rate, expectation, recovered, never = row
         return (
-            f"  {truncate(name, natural_widths[0]):<{natural_widths[0]}}  "
+            f"  {truncate(name, label_width):<{label_width}}  "
             f"{held:>{held_width}}  {pass_rate:>9}  "
             f"{truncate(expectation, name_width):<{name_width}}  {recovered:>21}  {never:>5}"
         ).rstrip()
@@ -55,6 +56,7 @@ def render_text(
 def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:
     """Align a label and figures in columns, shortening the label if the line would be too long."""
     label_width, *figure_widths = (max(map(len, column)) for column in zip(*table, strict=True))
+    # The indentation and each gap take 2 characters. A label is never shortened below 12.
     label_width = min(label_width, max(width - 2 - sum(size + 2 for size in figure_widths), 12))
     return [
         f"  {truncate(name, label_width):<{label_width}}  "
@@ -126,6 +128,7 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     table: list[tuple[str, ...]] = []
     for group in groups:
         conclusive = group["held"] + group["violated"]
+        # ``holds`` is the confidence interval of the pass rate.
         pass_rate = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if conclusive else "–"
         inconclusive = f" +{group['inconclusive']}" if group["inconclusive"] else ""
         group_cells = (
@@ -139,7 +142,7 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
         ]
         for row in recoveries or [("–", "–", "–")]:
             table.append((*group_cells, *row))
-            group_cells = ("", "", "")
+            group_cells = ("", "", "")  # only a group's first row shows its label and counts
     return table
 
 
@@ -178,7 +181,8 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
     if sampled_s and any(group["recoveries"] for group in groups):
         lines.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled_s)}")
     lines += _quantity_notes(groups, _tabulated_metrics(summary, quantities))
-    if 0 < (empty_groups := sum(not group["held"] + group["violated"] for group in groups)) < len(groups):
+    empty_groups = sum(group["held"] + group["violated"] == 0 for group in groups)
+    if 0 < empty_groups < len(groups):
         lines.append(f"incomplete: {empty_groups} of {len(groups)} combinations had no conclusive trial")
     if inconclusive:
         lines.append(f"inconclusive: {count(inconclusive, 'trial')}, shown as +N and left out of all figures")

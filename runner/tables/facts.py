@@ -37,6 +37,7 @@ class FactTable:
 
     def rows(self, *, changes: bool = False) -> Iterator[tuple[Any, ...]]:
         """Yield the rows; with ``changes``, only those that differ from the node's previous row."""
+        # Transpose the columns into one tuple per distinct state. A row's code is the index of its state.
         states = list(zip(*self.states.values(), strict=True))
         previous: dict[str, tuple[Any, ...]] = {}
         for (time_s, node), code in zip(product(self.times_s, self.nodes), self.codes, strict=True):
@@ -116,6 +117,7 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         # Prefix a fact whose name collides with a fixed column.
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
         columns[column] = values
+        # Every value is a block, which is (height, hash), or missing.
         if any(values) and all(value is None or is_point(value) for value in values):
             columns[column] = [value and value[0] for value in values]
             if name not in derived:

@@ -21,6 +21,7 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
     The journal is read twice. Raises SelectionError instead of returning an unobserved graph as empty.
     """
     index, _ = index_of(journal)
+    # ``closed`` is the end of observation.
     until = index.closed if at is None else run_time(index, at)
     history, last_observed, kinds = History(index, frozenset()), None, set(OBSERVED_GRAPHS)
     for event in journal:

@@ -55,4 +55,5 @@ def _anchor(index: JournalIndex, time_spec: Moment) -> float:
     ]
     if time_spec.anchor == "start":
         return min(occurrence.start for occurrence in matching)
+    # An open-ended fault lasts until the final heal begins (``healing``).
     return max(index.healing if occurrence.end is None else occurrence.end for occurrence in matching)

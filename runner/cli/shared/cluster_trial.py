@@ -28,7 +28,10 @@ pod_options = inputs.exit_on_input_error()(loading.pod_options)
 def run(
     scenario: Scenario, options: TrialOptions, words: Sequence[str], *, image: str, pod: PodOptions
 ) -> None:
-    """Submit the trial, follow it, download its result and exit with the verdict's code."""
+    """Submit a trial as a Kubernetes Job, follow it, download its result and exit with the verdict's code.
+
+    ``words`` are the command-line flags for the runner in the cluster.
+    """
     from runner.networks.base import NetworkError
 
     try:
@@ -81,6 +84,7 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
 
 
 def _reattach_hint(job: RunnerJob, context: str) -> str:
+    """Name a trial's Job, with the commands to reattach to it and to stop it."""
     job_arguments = f"{job.name} --context {context} --agents {job.namespace}"
     return (
         f"Job {job.namespace}/{job.name}\n"
@@ -103,6 +107,7 @@ def _scenario_of(job: RunnerJob) -> Scenario:
 
 def _fetch(job: RunnerJob, out: Path) -> TrialResult:
     """Download the run directory and let the Job finish. Raises NetworkError."""
+    # ``ask`` runs a command in the pod: "take" prints the result archive, and "leave" confirms the download.
     code, output, directory = unpack(job.ask([*ENTRYPOINT, "take"]), out)
     job.ask([*ENTRYPOINT, "leave"])
     if directory is None:

@@ -49,6 +49,7 @@ def print_error(error: SeatrialError) -> None:
     from runner.reports.formatting import clean
 
     for reason in dict.fromkeys(error.reasons):
+        # A problem in a file is printed as it is, without the program's name.
         note(clean(reason if reason in error.problems else f"seatrial: {reason}"))
 
 
@@ -116,9 +117,11 @@ def _mark_lost(stream: TextIO, error: OSError) -> None:
 
 def reopen_closed_streams() -> None:
     """Open /dev/null on any closed standard descriptor, so that later files cannot take its number."""
+    # ``open`` returns the lowest free descriptor, so this fills the gaps among 0, 1 and 2.
     while (opened := os.open(os.devnull, os.O_RDWR)) <= 2:
         os.set_inheritable(opened, True)
     os.close(opened)
+    # Python sets a stream to None if its descriptor was closed at start-up.
     for number, name in enumerate(("stdin", "stdout", "stderr")):
         if getattr(sys, name) is None:
             setattr(sys, name, os.fdopen(number, "w" if number else "r", encoding="utf-8", closefd=False))

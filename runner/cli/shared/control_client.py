@@ -79,6 +79,7 @@ def inject(step: str, run: str | os.PathLike[str] | None, seed: int | None, *, j
         return exit_codes.HELD
     from runner.reports.formatting import clean, format_names
 
+    # ``trial`` names the fault's occurrence, and ``waits`` describes what must happen before it starts.
     if reply.get("waits"):
         console.out(f"{reply['trial']} is scheduled: it waits for {clean(reply['waits'])}")
     else:

@@ -31,9 +31,11 @@ def check_files(
     scenario_files = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)
     plan_findings = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
-    problems += [p for file_problems, _ in plan_findings.values() for p in file_problems]
+    problems += [problem for file_problems, _ in plan_findings.values() for problem in file_problems]
+    # Check a scenario's sweep values only if the scenario itself can be planned.
     for file, scenario in scenarios.items():
-        if scenario.sweep and not plan_findings[str(file)][0]:
+        planning_problems, _ = plan_findings[str(file)]
+        if scenario.sweep and not planning_problems:
             problems += sweep_problems(
                 file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
             )
@@ -49,14 +51,14 @@ def check_files(
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         sizes.update({str(file): size} if size else {})
     if json:
-        rows = [asdict(p) for p in problems]
+        rows = [asdict(problem) for problem in problems]
         console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
     else:
         for problem in problems:
             console.note(clean(str(problem)))
         for warning in warnings:
             console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
-        invalid_files = {p.file for p in problems}
+        invalid_files = {problem.file for problem in problems}
         for name, size in sizes.items():
             if name not in invalid_files:
                 console.out(f"{name}: ok ({size})")
@@ -75,7 +77,8 @@ def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequen
         return list(loaded.problems), (), ""
     warnings = [
         *loaded.warnings,
-        *(p.message for p in loaded.missing),
+        # Requirements that this machine lacks only warn, because another machine may run the gate.
+        *(requirement.message for requirement in loaded.missing),
         *check_configured_baseline(loaded.gate),
     ]
     plan_problems = [
@@ -94,7 +97,7 @@ def _describe_size(scenario: Scenario) -> str:
     """Describe a scenario's numbers of nodes, faults, activities and expectations."""
     from runner.reports.formatting import count
 
-    nodes = sum(len(g.members) for g in scenario.network.groups)
+    nodes = sum(len(group.members) for group in scenario.network.groups)
     activities = sum(step.kind == "activity" for step in scenario.timeline)
     return ", ".join(
         (

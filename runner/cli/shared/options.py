@@ -18,9 +18,11 @@ def _complete(incomplete: str) -> list[str]:
     except OSError:
         return []
     names = [
-        f"{p}/" if p.is_dir() else str(p) for p in entries if p.is_dir() or p.suffix in (".yaml", ".yml")
+        f"{path}/" if path.is_dir() else str(path)
+        for path in entries
+        if path.is_dir() or path.suffix in (".yaml", ".yml")
     ]
-    return [n for n in names if n.startswith(incomplete)]
+    return [name for name in names if name.startswith(incomplete)]
 
 
 Files = Annotated[

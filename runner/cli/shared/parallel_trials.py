@@ -36,12 +36,14 @@ def run_all(
     ``template`` has the overrides of every trial, and ``extra`` further flags.
     """
     results: dict[int, TrialResult] = {}
-    template = template or TrialRequest("", str(options.out), options.engine)
+    template = template or TrialRequest(scenario="", out=str(options.out), options=options.engine)
     waiting = list(range(len(files)))
     with Processes[GateTrial](heard, side_by_side=True) as processes:
         pool = TrialPool(processes, jobs, words=extra, note=console.note)
+        # After a signal or a failure of the pool, only wait for the trials that are running.
         while pool.is_busy or (waiting and not (processes.stopped or pool.failure)):
             for index in list(waiting):
+                # The pool identifies a trial by its series, here the file's path, and its number.
                 trial = GateTrial(str(files[index]), index + 1)
                 if pool.has_room() and pool.offer(
                     trial, replace(template, scenario=trial.series), shared[index]
@@ -71,4 +73,4 @@ def _trial_result(label: str, ended: ProcessExit[GateTrial]) -> TrialResult:
     code, message = ended.code, ended.last_error_line if ended.code else ""
     if code < 0:
         code, message = exit_codes.ABORTED, f"the trial's process was killed by signal {-code}"
-    return TrialResult(label, code, verdict, None, message)
+    return TrialResult(label, code, verdict, directory=None, message=message)

@@ -53,16 +53,18 @@ class TrialOptions:
         """The options that the engine takes."""
         from runner.engine.run import RunOptions
 
-        return RunOptions(**{k: v for k, v in vars(self).items() if k in RunOptions.__annotations__})
+        return RunOptions(
+            **{name: value for name, value in vars(self).items() if name in RunOptions.__annotations__}
+        )
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
     """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
-    # Manifests are written only with ``--evidence`` or ``--sign``.
-    for result in done if options.evidence else ():
-        folder = result.directory or options.out / str((result.verdict or {}).get("run", ""))
-        if result.verdict is not None and folder.is_dir():
-            manifest.write(folder, options.sign)
+    if options.evidence:  # set by ``--evidence`` or ``--sign``
+        for result in done:
+            folder = result.directory or options.out / str((result.verdict or {}).get("run", ""))
+            if result.verdict is not None and folder.is_dir():
+                manifest.write(folder, options.sign)
     if done:
         _report(done, options)
     raise typer.Exit(
@@ -73,7 +75,7 @@ def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool 
 
 
 def _report(results: list[TrialResult], options: TrialOptions) -> None:
-    """Print the final results."""
+    """Print the final results: as JSON, as a table of several trials, or as one trial's summary."""
     from runner.reports import run_summary
 
     if options.json:
@@ -107,6 +109,7 @@ def _report(results: list[TrialResult], options: TrialOptions) -> None:
         ),
         end="",
     )
+    # Say why a trial was aborted or not healed, unless the verdict's reasons already do.
     reasons = " ".join(map(str, single_result.verdict.get("reasons", ())))
     if (
         single_result.message

@@ -45,7 +45,9 @@ def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialRes
             )
             outcome = engine(scenario, options, partial(_broadcast, listeners))
     except (DirectoryError, JournalError) as error:
-        return TrialResult(label, exit_codes.ABORTED, None, None, directory_error(error))
+        return TrialResult(
+            label, exit_codes.ABORTED, verdict=None, directory=None, message=directory_error(error)
+        )
     for problem in outcome.problems:
         console.note(clean(problem))
     result = complete_trial(label, scenario, outcome, warn=lambda text: console.note(f"seatrial: {text}"))

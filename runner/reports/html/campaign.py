@@ -24,9 +24,10 @@ Times = dict[tuple[float, str], list[str]]
 def render_gate_report(gate: Mapping[str, Any]) -> str:
     """Render a gate's report from the content of ``gate.json``."""
     times_by_name: dict[str, Times] = {}
-    for trial in (
-        trial for trial in gate["trials"] if trial["verdict"] != "inconclusive" or trial.get("left_unwell")
-    ):
+    for trial in gate["trials"]:
+        # An inconclusive trial is plotted only if it left the network unhealthy (``left_unwell``).
+        if trial["verdict"] == "inconclusive" and not trial.get("left_unwell"):
+            continue
         for name, recovery in trial["recoveries"].items():
             times = times_by_name.setdefault(f"{trial['series']}: {name}", {})
             _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")
@@ -118,11 +119,13 @@ def _recovery_times(recovery: Mapping[str, Any]) -> Times:
 
 def _add_recovery(times: Times, seconds: float | None, within_s: float | None, label: str) -> None:
     """Add a recovery time; a trial that did not recover is plotted at its deadline."""
+    # Trials with the same rounded time and dot style share a dot.
     key = (round(within_s or 0.0, 1), "late") if seconds is None else (round(seconds, 1), "")
     times.setdefault(key, []).append(label)
 
 
 def _trial_label(name: str, detail: str, trial: Mapping[str, Any]) -> str:
+    """Join a trial's name and detail, and mark a control trial as ``undisturbed``."""
     return " · ".join(filter(None, (name, detail, "undisturbed" if trial["undisturbed"] else "")))
 
 

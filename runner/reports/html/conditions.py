@@ -35,6 +35,7 @@ def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[s
     cause_texts = (
         cause.reason if cause.reason in reason else cause.reason[:PREFIX_CHARS] for cause in causes
     )
+    # ``starts`` has the offset of each cause in the reason, and ``separators`` that of the "; " before it.
     starts = sorted({reason.index(text) for text in cause_texts if text and text in reason})
     separators = [
         separator
@@ -43,12 +44,12 @@ def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[s
     ]
     if not separators:
         return reason, []
-    # Without a shared introduction, each item begins with its own time.
-    has_shared_introduction = all(separator + 2 in starts for separator in separators)
+    later_item_starts = [separator + len("; ") for separator in separators]
+    # If each later item begins directly with its cause, the text before the first cause introduces them all.
+    # Otherwise, each item begins with its own time.
+    has_shared_introduction = all(item_start in starts for item_start in later_item_starts)
     first = starts[0] if has_shared_introduction else 0
-    bounds = zip(
-        [first, *(separator + 2 for separator in separators)], [*separators, len(reason)], strict=True
-    )
+    bounds = zip([first, *later_item_starts], [*separators, len(reason)], strict=True)
     return reason[:first].rstrip(), [reason[start:end] for start, end in bounds]
 
 
@@ -75,6 +76,7 @@ class FaultSettings:
         step = self._steps.get(event.get("step", name))
         if step is None or step.fault.kind != event.get("kind", step.fault.kind):
             return []
+        # ``draws`` has the randomly chosen values. Without any, the configured ranges are shown instead.
         chosen = descriptions.describe_random_values(Chosen((), draws=event.get("draws") or {}))
         lines = [descriptions.describe_fault(step.fault).removeprefix(step.fault.kind).strip()]
         lines += chosen or descriptions.describe_ranges(step.fault)

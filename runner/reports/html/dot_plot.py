@@ -14,8 +14,12 @@ Times = Mapping[tuple[float, str], Sequence[str]]
 
 
 def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    """Return a row of dots for each name in ``found``, and the ticks of their shared axis."""
+    """Return a row of dots for each name, and the ticks of their shared axis.
+
+    ``found`` maps each row's name to its recovery times: (seconds, dot style) → nodes or trials.
+    """
     longest = max((seconds for times in found.values() for seconds, _ in times), default=0.0)
+    # The axis ends 5% after the longest time, and spans at least a second.
     scale = Scale(0.0, max(1.0, 1.05 * longest))
     rows = [
         {"name": name, "dots": [_dot(scale, *key, times[key]) for key in sorted(times)]}

@@ -40,7 +40,8 @@ class ForkTracker:
         if ledger.forked and reported.count(reported[0]) < len(reported):
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
-                assigned = self._split_forks(tips, ledger, memory.looked[0])
+                previous_sample_t, _ = memory.looked
+                assigned = self._split_forks(tips, ledger, since=previous_sample_t)
                 self._last_ids.update(
                     {name: fork_id for name, fork_id in assigned.items() if fork_id is not None}
                 )
@@ -55,7 +56,8 @@ class ForkTracker:
     def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
         """Group the nodes by chain, given their different tips, and return each node's fork ID.
 
-        A node far behind joins the fork that has its tip; if none has, its ID is None.
+        A tip is (height, hash), and ``since`` is the time of the previous sample. A node far behind joins the
+        fork that has its tip; if none has, its ID is None.
         """
         top_height = max(height for height, _ in tips.values())
         near_chains = {
@@ -72,6 +74,7 @@ class ForkTracker:
         ]
         for node, (height, digest) in tips.items():
             if node not in near_chains:
+                # The first node of each matching fork, whose ID the lagging node takes.
                 matching_forks = (
                     branch.nodes[0]
                     for branch, chain in zip(forks, chains, strict=True)
@@ -89,6 +92,7 @@ class ForkTracker:
             preferred_ids = sorted(
                 set(previous_ids) - taken, key=lambda fork_id: (-previous_ids.count(fork_id), fork_id)
             )
+            # If no previous ID is still free, take the lowest unused one.
             fork_id = (
                 preferred_ids[0]
                 if preferred_ids

@@ -44,6 +44,7 @@ class LogClock:
         The file's growth decides, and the line's timestamp only refines it. Without recorded growth, the
         timestamp is corrected for skew, and a line without one follows the previous line or restart.
         """
+        # ``growth`` has (log size, start, end): the log grew to that size between those times.
         index = bisect_right(self.growth, (offset, inf))
         if index < len(self.growth):
             _, start, end = self.growth[index]
@@ -53,6 +54,7 @@ class LogClock:
             start_count = bisect_right(self.starts, (offset, inf))
             earliest = max(self._latest, self.starts[start_count - 1][1] if start_count else 0.0)
             t = self._time_from_timestamp(line, earliest) or self._crash_time(offset, line) or earliest
+        # A line is never dated before the previous one.
         self._latest = max(self._latest, t)
         return self._latest
 
@@ -62,7 +64,8 @@ class LogClock:
         return self.growth[index].size if index < len(self.growth) else None
 
     def _crash_time(self, offset: int, line: str) -> float | None:
-        """Date a panic, which has no timestamp, by the exit that follows it."""
+        """Date a panic, which has no timestamp, by the exit that follows it. Return None for other lines."""
+        # ``crashes`` and ``starts`` have the (log size, time) of each unexpected exit and each start.
         t = next((t for size, t in self.crashes if offset < size), None)
         # If the node restarted between the line and that exit, the line is from an earlier process.
         if t is None or any(offset < size and started < t for size, started in self.starts):
@@ -79,6 +82,8 @@ class LogClock:
         for index in range(max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1), len(self.skews)):
             since, skew = self.skews[index]
             lower_bound = max(earliest, since) - SLACK_S
+            # The time until the skewed clock next shows the timestamp. Half a period or more suggests that
+            # the timestamp lies in the past.
             delay_s = (stamp_s - skew - lower_bound) % ZONE_STEP_S
             until = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
             if lower_bound + delay_s <= until and delay_s < ZONE_STEP_S / 2:

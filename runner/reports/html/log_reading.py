@@ -49,6 +49,7 @@ class NodeLogs:
             elif kind == "clock":
                 skew = 0 if event.get("restored") else event.get("expected_ns") or 0
                 self._clock(event["node"]).skews.append((t, skew / 1e9))
+            # ``logged`` is the size of the node's log at the time of the event.
             elif kind == "started" and event.get("logged") is not None:
                 self._clock(event["node"]).starts.append((event["logged"], t))
             elif kind == "exited" and not event.get("expected") and event.get("logged"):
@@ -68,7 +69,9 @@ class NodeLogs:
                 size = path.stat().st_size
                 self.partial |= size > limit or path.name.endswith(EXCERPT_SUFFIX)
                 self.estimated |= size > 0 and not clock.growth
-                ranges = _ranges(size, limit, [0, *(clock.offset_at(t) or size for t in times)])
+                # Where the log's size at a time is unknown, read its end.
+                centres = [0, *(clock.offset_at(t) or size for t in times)]
+                ranges = _ranges(size, limit, centres)
                 for offset, raw in _lines(path, ranges):
                     if text := printable(strip_escapes(raw).decode(errors="replace")):
                         yielded.add(text.strip()[:_COMPARED_CHARS])
@@ -91,6 +94,7 @@ class NodeLogs:
 
 def printable(line: str) -> str:
     """Redact and truncate a log line, and remove its control characters."""
+    # Keep more than is shown, so that a secret across the cut is still recognized.
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
     text = REGISTRY.text(line, MAX_LINE_CHARS)
     if not text.isascii() or _SECRET_HINT.search(text.lower()):
@@ -106,7 +110,10 @@ def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, in
     ranges: list[tuple[int, int]] = []
     for centre in sorted(set(centres)):
         start = max(0, min(centre - width // 2, size - width))
-        ranges.append((ranges.pop()[0] if ranges and start <= ranges[-1][1] else start, start + width))
+        end = start + width
+        if ranges and start <= ranges[-1][1]:  # merge with the previous range, which it overlaps
+            start, _ = ranges.pop()
+        ranges.append((start, end))
     return ranges
 
 
@@ -116,9 +123,9 @@ def _lines(path: Path, ranges: Iterable[tuple[int, int]]) -> Iterator[tuple[int,
         for start, end in ranges:
             file.seek(start)
             offset, lines = start, file.read(end - start).split(b"\n")
-            # Skip partial lines: the last unless the file ends there, and the first unless the file starts
-            # there.
-            for line in lines[:-1] if file.read(1) else lines:
-                if offset != start or not start:
+            # Skip partial lines: the last unless the file ends there, and the first unless it starts there.
+            file_continues = bool(file.read(1))
+            for line in lines[:-1] if file_continues else lines:
+                if offset != start or start == 0:
                     yield offset, line
                 offset += len(line) + 1

@@ -74,6 +74,7 @@ class _Kind:
 
     @property
     def is_new(self) -> bool:
+        """Whether this kind of line first appeared after the start of the first fault."""
         return self.lines[0].t >= self.focus.fault_s
 
     @cached_property
@@ -90,7 +91,11 @@ class _Kind:
 
     @cached_property
     def example(self) -> Line:
-        """The first line since the fault, preferably of a failing node; for a known kind, the latest."""
+        """The line that the report shows for this kind.
+
+        That is the line that violated an expectation, or else a failing node's line: the first for a new
+        kind, otherwise the last up to the report's focus time. Failing that, it is the kind's first line.
+        """
         lines = (
             self.lines
             if self.is_new
@@ -100,6 +105,7 @@ class _Kind:
 
     def rank(self) -> tuple[float, ...]:
         """Sort by relevance: forbidden lines, new kinds, crashes, severity on failing nodes, then time."""
+        # ``focus.nodes`` are the failing nodes. Being logged by one counts as much as one severity level.
         failing = self.example.node in self.focus.nodes
         only_failing = all(line.node in self.focus.nodes for line in self.lines)
         score = 2 * self.level + 2 * failing + only_failing
@@ -112,8 +118,10 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
     ``lines`` are [time, node, level, is new, text], and ``kinds`` are [index of a line, lines, nodes, whether
     the line violated an expectation], most relevant first.
     """
+    # Of a long log, the parts around these times are read.
     lines, times = [], [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
     for node in names:
+        # The failing nodes (``focus.nodes``) share the budget only with each other, so each gets more.
         limit = READ_BYTES // len(focus.nodes if node in focus.nodes else names)
         lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, times)]
     lines.sort(key=lambda line: line.t)
@@ -141,24 +149,31 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
 
 def _is_notable(kind: _Kind) -> bool:
     """Return whether a kind of line violated an expectation, is new, or is a recurring warning."""
+    # The lines of a stack trace are not listed, even if they are new.
     is_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
     recurs = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
     return bool(kind.match) or (kind.is_new and not is_frame) or recurs
 
 
 def _most_relevant(lines: Sequence[Line], examples: set[Line], focus: Focus) -> list[Line]:
-    """Keep the examples and the lines closest to the violation or the fault, favouring failing nodes."""
+    """Return at most ``MAX_LINES`` of the log lines, in their original order.
+
+    The ``examples`` are kept first, then the lines closest to the violation, the first fault or the heal.
+    Lines of failing nodes (``focus.nodes``) count as closer, by a factor of the number of nodes.
+    """
 
     def distance(i: int) -> float:
         if i in pinned:
             return -1.0
         t, node, _ = lines[i]
         seconds = min(abs(t - focus.at_s), abs(t - focus.fault_s), abs(t - focus.healed_s))
-        return seconds / weight if node in focus.nodes else seconds
+        return seconds / node_count if node in focus.nodes else seconds
 
+    # One index for each example, even if the same line occurs several times.
     pinned = set({line: i for i, line in enumerate(lines) if line in examples}.values())
-    weight = len({line.node for line in lines})
-    return [lines[i] for i in sorted(sorted(range(len(lines)), key=distance)[:MAX_LINES])]
+    node_count = len({line.node for line in lines})
+    closest_indexes = sorted(range(len(lines)), key=distance)[:MAX_LINES]
+    return [lines[i] for i in sorted(closest_indexes)]
 
 
 def level_of(line: str) -> int:
@@ -166,7 +181,9 @@ def level_of(line: str) -> int:
     if FATAL.search(line):
         return CRASH
     if match := _LEVEL.search(line):
-        return {"E": ERROR, "W": WARNING, "#": WARNING}.get(match[match.lastindex or 0][0].upper(), INFO)
+        # Each log format has its own group. The level's initial is enough, and Redis marks warnings with "#".
+        initial = match[match.lastindex or 0][0].upper()
+        return {"E": ERROR, "W": WARNING, "#": WARNING}.get(initial, INFO)
     return WARNING if _PROBLEM.search(line) and not _STACK_FRAME.match(line) else INFO
 
 
@@ -174,6 +191,7 @@ def compact(line: str) -> str:
     """Put a line's message first: drop a leading timestamp, and flatten JSON to ``message key=value``."""
     if line.startswith("{") and (fields := _json_fields(line)):
         leading = [str(fields.pop(key)) for key in ("level", "msg", "message") if key in fields]
+        # Drop the timestamp, and put error fields before the others.
         keys = sorted(fields.keys() - {"ts", "time", "timestamp"}, key=lambda name: (name[:3] != "err", name))
         return clean(" ".join([*leading, *(f"{key}={fields[key]}" for key in keys)]))
     if (stamp := _STAMP.search(line, 0, 64)) and stamp.start() < _STAMP_WITHIN_CHARS:
@@ -183,6 +201,7 @@ def compact(line: str) -> str:
 
 def _json_fields(line: str) -> dict[str, Any]:
     """Parse a JSON object, which may have been truncated; return nothing if that fails."""
+    # Try the line as it is, then with its last string closed, then without its last field.
     for text in (line, line + '"}', line.rpartition(',"')[0] + ',"…":"…"}'):
         try:
             return dict(json.loads(text))

@@ -17,7 +17,11 @@ MAX_STEPS = 40
 
 
 def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[str, Any] | None:
-    """Return the anomaly that a violation of ``linearizable`` names, in the format of a request's history."""
+    """Return the first register anomaly on a key that the causes of a ``linearizable`` violation name.
+
+    The result has the format of a request's history, with steps of (seconds since the steady state, text).
+    Return None if there is no such anomaly.
+    """
     keys = {cause.key for cause in causes}
     histories = (load.register for load in index.loads.values() if load.register)
     for anomaly in (anomaly for history in histories for anomaly in history.anomalies if anomaly.key in keys):
@@ -26,6 +30,7 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
             for operation in anomaly.operations
             if operation.start > -inf
         ]
+        # Replace the middle of a long history with one step that counts the omitted operations.
         if (hidden := len(steps) - MAX_STEPS) > 1:
             steps[MAX_STEPS // 2 : -MAX_STEPS // 2] = [
                 (steps[MAX_STEPS // 2][0], f"{hidden} more operations")

@@ -38,18 +38,23 @@ class Anomalies:
         Depending on ``self.kind``, these are either stale reads, or lost or duplicated writes.
         """
         times: dict[str, list[float]] = defaultdict(list)
-        for read in self.load.reads.stale if self.kind == "stale" else ():
-            times[read.reader] += [read.t] * read.count
+        if self.kind == "stale":
+            for read in self.load.reads.stale:
+                times[read.reader] += [read.t] * read.count
         for reader, writes in self._writes().items():
             times[reader] = [t for t, _, _ in self._in_order(writes)]
         return {node: node_times for node, node_times in times.items() if node_times}
 
     def histories(self, faults: Sequence[Mapping[str, Any]], zero: float) -> list[dict[str, Any]]:
-        """Return the earliest requests, each with its steps as (seconds since ``zero``, text)."""
+        """Return the history of each of the earliest affected requests, from sending to the anomaly.
+
+        A step is (seconds since ``zero``, text). ``zero`` is the steady state on the run's clock.
+        """
         histories = []
         for stream, number, end, outcome in islice(self._outcomes(), MAX_HISTORIES):
             sent = stream.due(number) - zero
             steps = [(sent, f"sent to {stream.node}"), *_fault_steps(faults, sent, end - zero)]
+            # Outcome codes from ``ACKNOWLEDGED`` upwards encode the latency of an acknowledged request.
             if number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED:
                 latency = format_latency(latency_ms(stream.outcomes[number]))
                 steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {latency}"))
@@ -76,31 +81,32 @@ class Anomalies:
         return merge(*(scheduled(self._stream(number)) for number in writes))
 
     def _outcomes(self) -> Iterator[tuple[Stream, int, float, str]]:
-        """Yield each request's stream and number, and the time and description of its anomaly.
+        """Yield each affected request's stream and number, and the time and description of its anomaly.
 
-        The first loop yields stale reads, and the second lost or duplicated writes. Only the one for
-        ``self.kind`` has any items.
+        Depending on ``self.kind``, these are either stale reads, or lost or duplicated writes.
         """
-        for read in self.load.reads.stale if self.kind == "stale" else ():
-            result = "another value" if read.wrong_value else "not found"
-            more = f" (first of {read.count} stale reads)" if read.count > 1 else ""
-            yield self._stream(read.stream), read.number, read.t, f"read at {read.reader}: {result}{more}"
+        if self.kind == "stale":
+            for read in self.load.reads.stale:
+                result = "another value" if read.wrong_value else "not found"
+                more = f" (first of {read.count} stale reads)" if read.count > 1 else ""
+                text = f"read at {read.reader}: {result}{more}"
+                yield self._stream(read.stream), read.number, read.t, text
+        # Reader → stream → the numbers of the affected writes. Empty for stale reads.
         writes = self._writes()
         for _, stream, number in self._in_order(union(writes)):
+            # Group the readers by what their final read-back showed for this write.
             results: dict[str, list[str]] = defaultdict(list)
             for reader, read_back in sorted(self.load.read.items()):
-                if number in read_back.found.get(stream, ()) and number not in writes.get(reader, {}).get(
-                    stream, ()
-                ):
+                is_found = number in read_back.found.get(stream, ())
+                if is_found and number not in writes.get(reader, {}).get(stream, ()):
                     results["present"].append(reader)
-            for reader in (
-                reader for reader, by_stream in writes.items() if number in by_stream.get(stream, ())
-            ):
-                has_wrong_value = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
-                result = (
-                    "another value" if has_wrong_value else "missing" if self.kind == "lost" else "duplicated"
-                )
-                results[result].append(reader)
+            for reader, by_stream in writes.items():
+                if number not in by_stream.get(stream, ()):
+                    continue
+                if number in missing(self.load).wrong.get(reader, {}).get(stream, ()):
+                    results["another value"].append(reader)
+                else:
+                    results["missing" if self.kind == "lost" else "duplicated"].append(reader)
             text = "; ".join(
                 f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(results.items())
             )
@@ -124,19 +130,23 @@ def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], tim
     """Build a track that counts each node's sorted ``events`` up to each time."""
     track = Track(key, label, "number")
     for node, node_times in events.items():
+        # A node without events needs only one point, because its count stays 0.
         for index, t in enumerate(times if node_times else times[:1]):
-            track.record(
-                index, node, bisect_right(node_times, t) if index < len(times) - 1 else len(node_times)
-            )
+            is_last = index == len(times) - 1  # the last point also counts all later events
+            track.record(index, node, len(node_times) if is_last else bisect_right(node_times, t))
     return track
 
 
 def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
     """Build a track of the percentage of each node's latest requests that it acknowledged."""
-    track, window_s = Track(key, f"Acknowledged requests ({load.name})", "number", "%"), max(1.0, load.every)
+    track = Track(key, f"Acknowledged requests ({load.name})", "number", unit="%")
+    # Each point covers the last second, or the interval between requests (``every``) if that is longer.
+    window_s = max(1.0, load.every)
+    # Skip times in a large run, to stay near ``MAX_RATE_POINTS`` for all nodes together.
     stride = 1 + len(load.streams) * len(times) // MAX_RATE_POINTS
     for node, stream in load.streams.items():
         for index, t in islice(enumerate(times), 0, None, stride):
-            counts = tally([(stream, t - window_s, min(t, stream.due(stream.sent)))])
+            sending_end = stream.due(stream.sent)  # the scheduled time of the first unsent request
+            counts = tally([(stream, t - window_s, min(t, sending_end))])
             track.record(index, node, round(100 * counts.acknowledged / counts.due) if counts.due else None)
     return track

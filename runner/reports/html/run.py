@@ -54,9 +54,11 @@ def render_run_report(
     verdict = upgrade(verdict, partial(subjects, scenario), prefixes)
     logs, facts = NodeLogs(Path(folder) / "logs"), violated_facts(scenario, verdict)
     settings = FaultSettings(scenario)
+    # ``logs`` and ``settings`` collect what they need while ``record`` iterates over the events.
     events = settings.observe(logs.observe(journal))
     data = record(scenario, events, index, violated=facts, conflicts=conflict_heights(verdict, facts))
     times, names = data["times"], data["names"]
+    # The time axis starts at most ``BEFORE_S`` before the steady state, and covers all samples and faults.
     end = max([times[-1] if times else 1.0, *_fault_end_times(verdict)])
     scale = Scale(max(times[0] if times else 0.0, -BEFORE_S), max(end, 1.0))
     explainer = Explainer(scenario, verdict, index, times, data["blocks"])
@@ -83,6 +85,7 @@ def render_run_report(
         parameters=parameters(scenario),
         violations=violations,
         logs=merged,
+        # An example of each of the most relevant kinds of log line; ``kind[0]`` is its index.
         quoted=[merged["lines"][kind[0]] for kind in merged["kinds"][:MAX_QUOTED_LINES]],
         nodes=len(names),
         ticks=scale.ticks(),
@@ -100,7 +103,11 @@ def render_run_report(
 
 
 def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
-    """Split the reasons between the header and a list below the violations."""
+    """Split a verdict's reasons between the header (``reasons``) and a list below the violations.
+
+    If there are violations, the header omits all reasons that are results of expectations. Those that no
+    violation's section already shows become ``other_results``.
+    """
     explained = {f"{violation.name}: {violation.reason}" for violation in violations}
     results = (
         {f"{expectation['name']}: {expectation['reason']}" for expectation in verdict["expectations"]}
@@ -172,14 +179,15 @@ def _metadata(
     """Return the (label, value) pairs that describe a run in the report's header, without empty ones."""
     header, state = next(iter(journal), {"event": "run"}), RunState()
     state.feed(header)
-    program_entries = next((event for event in journal if event["event"] in ("programs", "steady")), {}).get(
-        "programs", ()
-    )
+    # Search the journal for the ``programs`` event only up to the steady state.
+    programs_event: Event = next((event for event in journal if event["event"] in ("programs", "steady")), {})
+    program_entries = programs_event.get("programs", ())
     programs = sorted(
         {PurePosixPath(entry["program"]).name for entry in program_entries if entry.get("program")}
     )
     fields = {
         "run": verdict.get("run"),
+        # The first 19 characters of an ISO timestamp are the date and the time in whole seconds.
         "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"
         if header.get("wall")
         else "",
@@ -199,6 +207,7 @@ def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
     nodes_by_result: dict[tuple[str, str], list[str]] = {}
     for name, node_result in nodes.items():
         nodes_by_result.setdefault((node_result["verdict"], node_result["reason"]), []).append(name)
+    # Each result is (verdict, reason). Among equal verdicts, the result with the most nodes comes first.
     worst_first = sorted(
         nodes_by_result,
         key=lambda result: (("violated", "unknown", "held").index(result[0]), -len(nodes_by_result[result])),
@@ -231,12 +240,13 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
     all_targets = set().union(*targets_by_fault.values())
     by_name: dict[str, dict[tuple[float, str], list[str]]] = {}
     for expectation in verdict.get("expectations", ()):
-        # Expectations of other phases have no recovery times, and contribute no nodes.
-        for name, node_result in (
-            (expectation.get("nodes") or {}).items() if expectation["phase"] == "after" else ()
-        ):
+        if expectation["phase"] != "after":
+            continue
+        # ``of`` names the fault that the expectation follows. Without one, all faults' targets count.
+        faulted_nodes = targets_by_fault.get(expectation.get("of", ""), all_targets)
+        for name, node_result in (expectation.get("nodes") or {}).items():
             if node_result.get("recovery_s") is not None:
-                kind = "hit" if name in targets_by_fault.get(expectation.get("of", ""), all_targets) else ""
+                kind = "hit" if name in faulted_nodes else ""  # the dot's style
                 key = round(node_result["recovery_s"], 1), kind
                 by_name.setdefault(expectation["name"], {}).setdefault(key, []).append(name)
     return by_name
@@ -252,6 +262,7 @@ def _fault_row(fault: Mapping[str, Any], settings: Sequence[str]) -> dict[str, A
         "name": fault["name"],
         "kind": fault["kind"] + (f", {len(intervals)} times" if len(intervals) > 1 else ""),
         "settings": settings,
+        # The template's names for the targets, and for the texts on the verified start and verified heal.
         "hit": format_names(fault.get("targets", ()), MAX_NAMES),
         "force": effect_cell[0],
         "gone": heal_cell[0],

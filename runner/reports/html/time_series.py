@@ -77,6 +77,7 @@ class Recording:
         self._record_nodes(at, snapshot.nodes, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
+        # Assign forks separately in each layer of clients. A network without layers counts as one.
         for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
             members = history.memory.layers.members.get(layer)
             nodes = (
@@ -96,6 +97,7 @@ class Recording:
         """Record each node's state, height, clock skew and requested facts in a time bucket."""
         # One comprehension per track, because this runs for every node in every sample.
         states = {name: _state_index(node.status, node.answers) for name, node in nodes.items()}
+        # A bucket keeps the worst state of its samples, which has the highest index.
         if bucket == self._last_bucket:
             states = {name: max(state, int(self.state.latest(name) or 0)) for name, state in states.items()}
         self._last_bucket = bucket
@@ -106,6 +108,7 @@ class Recording:
             for node_name, node_facts in facts
         }
         self.height.record_all(bucket, heights)
+        # Clock skew rarely changes, so it is rounded and recorded only then.
         if (skews := {name: node_facts.get("clock_error") for name, node_facts in facts}) != self._skews:
             self._skews = skews
             rounded = {
@@ -121,20 +124,17 @@ class Recording:
     def _record_crashes(self, bucket: int, snapshot: Snapshot, history: History) -> None:
         """Mark the nodes that have crashed and are not shown as down."""
         processes = history.memory.processes
-        for name in {
-            crash.node for crash in processes.crashes if crash.t <= snapshot.t
-        } & snapshot.nodes.keys():
-            if snapshot.nodes[name].status != "down" and processes.was_stopped(name, snapshot.t, 0.0):
+        crashed_nodes = {crash.node for crash in processes.crashes if crash.t <= snapshot.t}
+        for name in crashed_nodes & snapshot.nodes.keys():
+            if snapshot.nodes[name].status != "down" and processes.was_stopped(name, snapshot.t, slack_s=0.0):
                 self.state.record(bucket, name, STATES.index("crashed"))
 
     def _record_derived(self, bucket: int, snapshot: Snapshot, history: History) -> None:
         """Record the computed facts, and each node's hash at the height of a conflict."""
-        zero = history.zero or 0.0
+        steady_t = history.zero or 0.0
         for fact in self.computed:
-            view, track = (
-                view_of(history, snapshot, phase="always", since=zero, begun=zero, units={}),
-                self._fact_tracks[fact],
-            )
+            view = view_of(history, snapshot, phase="always", since=steady_t, begun=steady_t, units={})
+            track = self._fact_tracks[fact]
             for name, node in snapshot.nodes.items():
                 track.record(
                     bucket, name, _track_value(value_of(view, name, fact), track) if node.answers else None
@@ -142,8 +142,9 @@ class Recording:
         for fact, height in self.conflicts.items():
             if ledger := history.memory.ledgers.get(fact):
                 ledger.flush()
-                for name in (name for name, chain in ledger.latest.items() if height in chain):
-                    self._hashes[fact].record(bucket, name, ledger.latest[name][height])
+                for name, hash_by_height in ledger.latest.items():
+                    if height in hash_by_height:
+                        self._hashes[fact].record(bucket, name, hash_by_height[height])
 
     def _record_edges(
         self, bucket: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]
@@ -161,7 +162,7 @@ class Recording:
             self._graphs[kind] = edges
 
     def _edge_indexes(self, edges: Iterable[tuple[str, str]]) -> list[int]:
-        """Flatten edges to a list of node indexes, two per edge."""
+        """Flatten edges to a sorted list of node indexes, two per edge. Drop edges to unknown nodes."""
         index_pairs = ((self._index.get(node), self._index.get(peer)) for node, peer in edges)
         return [
             index
@@ -185,6 +186,7 @@ class Recording:
         cut_block_pairs = {frozenset(pair) for pair in cut}
         cut_off_counts = dict.fromkeys(self.names, 0)
         for i, members in enumerate(blocks):
+            # A group that is cut off from itself counts all its members but the node itself.
             cut_off_count = sum(
                 len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in cut_block_pairs
             )
@@ -194,21 +196,8 @@ class Recording:
     def tracks(self) -> list[Track]:
         """Return the per-node time series that have data, starting with the node states."""
         reported = [track for track in self._fact_tracks.values() if track.has_data][:MAX_FACTS]
-        return [
-            self.state,
-            *(
-                candidate
-                for candidate in (
-                    self.chain,
-                    self.height,
-                    *reported,
-                    *self._hashes.values(),
-                    self.clock,
-                    self.cut,
-                )
-                if candidate.has_data
-            ),
-        ]
+        optional_tracks = (self.chain, self.height, *reported, *self._hashes.values(), self.clock, self.cut)
+        return [self.state, *(track for track in optional_tracks if track.has_data)]
 
 
 def record(
@@ -226,16 +215,19 @@ def record(
     """
     requested = required_facts(scenario)
     names = tuple(node.name for node in index.nodes)
+    # The facts in ``_CHAIN`` have dedicated charts, and need no generic track.
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(requested)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
+    # Floor division of the negated value rounds up.
     samples_per_bucket, sample_count = max(1, -(-len(index.samples) // MAX_BUCKETS)), 0
     for event in journal:
         for snapshot in history.feed(event):
             if sample_count % samples_per_bucket == 0:
                 recording.times.append(0.0)
             sample_count += 1
+            # A bucket has the time of its last sample.
             recording.times[-1] = round(snapshot.t - index.start, 2)
             recording.add_snapshot(len(recording.times) - 1, snapshot, history)
     kind = "overlay" if "overlay" in recording.edges else "sockets"
@@ -285,6 +277,7 @@ def _track_value(value: Any, track: Track) -> Value:
     """Convert a fact to a chart value: a block becomes its height, and text makes the series textual."""
     if is_point(value):
         return int(value[0])
+    # Numbers pass unchanged, except very large integers: those would lose digits in a browser.
     if value is None or (
         isinstance(value, int | float)
         and not isinstance(value, bool)

@@ -55,6 +55,7 @@ def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
     fault_rows = [_fault_row(fault, scale) for fault in faults]
     expectation_rows = [_expectation_row(expectation, faults, scale) for expectation in expectations]
     all_rows = _limit_rows(fault_rows) + _limit_rows(expectation_rows)
+    # Mark the last row of each group for the template.
     for group in (fault_rows, expectation_rows):
         if group:
             group[-1]["last"] = True
@@ -77,7 +78,10 @@ def _row(name: str, title: str, at: float, bars: Sequence[dict[str, Any]], **mor
 
 
 def _annotation(scale: Scale, at_s: float, label: str) -> dict[str, Any]:
-    """Return a row's label, placed on the side of its marker that has room."""
+    """Return a row's label (``words``), placed on the side of its marker that has room.
+
+    The label is anchored ``beside`` percent of the width away from the chart's edge ``side``.
+    """
     left = scale.left(at_s)
     side = (
         {"side": "right", "beside": round(100 - left, 2)}
@@ -102,7 +106,8 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         if effective is not None:
             healed = interval.get("healed_s")
             bars.append(scale.bar(effective, end if healed is None else healed, "force", "verified active"))
-        first_active = first_active if number else (start if effective is None else effective)
+        if number == 0:
+            first_active = start if effective is None else effective
         last_end = end
     warning = ""
     if fault.get("effective") is not True:
@@ -112,6 +117,7 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
     return _row(
         fault_label(fault),
         f"Show the network while {fault['name']} was active",
+        # Selecting the row shows the network half a second into the fault.
         first_active + 0.5 if bars else 0.0,
         bars,
         tone="unknown" if warning else "",

@@ -62,6 +62,7 @@ class Track:
         """
         texts: dict[str, int] = {}
         distinct_rows: dict[tuple[Any, ...], int] = {}
+        # Nodes with identical changes share a row. The changes alternate sample indexes and values.
         row_indexes = [
             distinct_rows.setdefault(tuple(self._changes.get(node, ())), len(distinct_rows)) for node in nodes
         ]

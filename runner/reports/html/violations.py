@@ -113,9 +113,10 @@ def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is
         for expectation in scenario.expect
         if row["name"].startswith(expectation.name) and expectation.phase == row["phase"]
     ]
-    for part in (
-        conjuncts(max(candidates, key=lambda expectation: len(expectation.name)).that) if candidates else ()
-    ):
+    if not candidates:
+        return
+    best_match = max(candidates, key=lambda expectation: len(expectation.name))
+    for part in conjuncts(best_match.that):
         yield from ((leaf, isinstance(part, Not)) for leaf in leaves(part))
 
 
@@ -154,11 +155,16 @@ class Explainer:
         is_unavailable = any(
             cause.kind == "unresponsive" or cause.condition in _AVAILABILITY for cause in causes
         )
+        # The chart of node states comes first if nodes were down or silent, and otherwise last.
         violation.charts.insert(0 if is_unavailable else len(violation.charts), Chart("state"))
         return violation
 
     def _charts(self, leaf: Is | Named, negated: bool, violation: Violation, start: float) -> list[Chart]:
-        """Return the charts that show one condition of a violated expectation."""
+        """Return the charts that show one condition (``leaf``) of a violated expectation.
+
+        The condition is a bound on a fact (``Is``) or a named predicate. ``start`` is when the expectation's
+        window opened, in seconds since the steady state.
+        """
         fact, prefix = subject(leaf).fact, "not " if negated else ""
         track = "height" if fact == "head" else fact
         if isinstance(leaf, Is):
@@ -177,6 +183,7 @@ class Explainer:
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
         if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
+        # For any other predicate, plot its fact. After a fork, show the nodes' block hashes first.
         lag = predicate.charted_lag(of_blocks=fact in self.blocks)
         forked = any(cause.kind == "fork" for cause in violation.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
@@ -207,7 +214,7 @@ class Explainer:
                 (node, printable(line.text)) for node in violation.nodes for line in lines.get(node, [])[:1]
             ]
             violation.matches.update(matches[:MAX_NODE_GROUPS])
-        return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
+        return Chart(key, expected="none", bound=0) if negated else Chart(key, expected="at least 1", bound=1)
 
     def _workload_charts(
         self, predicate: WorkloadPredicate, violation: Violation, causes: Sequence[Cause]
@@ -216,8 +223,11 @@ class Explainer:
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
         # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):
-            violation.request, violation.at_s = history, max(0.0, history["steps"][-1][0])
-        for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
+            anomaly_s, _ = history["steps"][-1]
+            violation.request, violation.at_s = history, max(0.0, anomaly_s)
+        for load in self.index.loads.values():
+            if predicate.load not in (None, load.name):  # the predicate checks another workload
+                continue
             key = f"{kind or 'acknowledged'}:{load.name}"
             request_keys = {cause.key for cause in causes if cause.workload in ("", load.name)}
             # The predicate looks for no lost, duplicated or stale request, so plot the success rate.
@@ -226,6 +236,7 @@ class Explainer:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
             elif request_keys and (affected := Anomalies(load, kind).by_node()):
+                # Include the unaffected readers, whose count stays 0.
                 counts = {
                     reader: affected.get(reader, [])
                     for reader in (*load.running_readers, *load.reads.readers, *affected)
@@ -241,7 +252,7 @@ class Explainer:
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
                     first_sent = min(times[0] for times in affected.values()) - self.index.start
                     violation.at_s = min(violation.at_s, max(first_sent, first_fault_s(self.verdict)))
-                yield Chart(key, "none", 0)
+                yield Chart(key, expected="none", bound=0)
 
 
 def first_fault_s(verdict: Mapping[str, Any]) -> float:
@@ -255,6 +266,6 @@ def conflict_heights(verdict: Mapping[str, Any], facts: Sequence[str]) -> dict[s
     causes = [cause for row in _violated(verdict) for cause in _causes(row) if cause.fact in facts]
     return {
         fork_cause.fact: fork_cause.height
-        for fork_cause in reversed(causes)
+        for fork_cause in reversed(causes)  # so that each fact's first fork wins
         if fork_cause.kind == "fork" and fork_cause.height is not None
     }

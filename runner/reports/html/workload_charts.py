@@ -31,6 +31,7 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     """Return one workload's chart, given the times of the column edges on the run's clock."""
     # Whole request intervals, so that a steady rate is drawn as a steady line.
     width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
+    # Tally the requests before each column's end, limited to the period in which the stream was sending.
     counts = [
         tally(
             (stream, max(column_end - width_s, stream.first), min(column_end, stream.due(stream.sent)))
@@ -38,6 +39,7 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
         )
         for column_end in edges[1:]
     ]
+    # Requests per second: each stream sends one request per interval (``every``).
     offered = max(len(load.streams), 1) / load.every
     p50, p95 = ([tallied.quantile_ms(quantile) for tallied in counts] for quantile in (0.5, 0.95))
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
@@ -92,6 +94,7 @@ def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:
 
 def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a workload's entry in the verdict to a table row."""
+    # In the verdict, ``whys`` counts requests by failure reason, and ``doubled`` means duplicated.
     reasons = list((load.get("whys") or {}).items())
     latency = load.get("latency") or {}
     outages = [
