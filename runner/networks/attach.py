@@ -49,9 +49,9 @@ class AttachDriver(FoundDriver):
         return HOST
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Describe a node for its agent, which stops and starts units and containers without ``run``."""
+        """Describe a node for its agent. A systemd unit or a container gets no start command (``run``)."""
         described = super()._described(node)
-        # Only a node that is neither a systemd unit nor a container keeps its own start command.
+        # The agent knows how to stop and start units and containers.
         if described["find"].keys().isdisjoint(("unit", "container")):
             return described
         return {key: value for key, value in described.items() if key not in ("run", "env", "cwd")}

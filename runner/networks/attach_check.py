@@ -25,7 +25,7 @@ class _DriverWithState(Driver, Protocol):
 def check_attach(driver_class: Callable[..., _DriverWithState]) -> Capability:
     """Start a local agent, attach it to a temporary process, and clean up."""
     ok, detail, remedy = _attach_to_temporary_process(driver_class)
-    return Capability("attaching to existing nodes", ok, False, detail, remedy)
+    return Capability("attaching to existing nodes", ok=ok, needed=False, detail=detail, remedy=remedy)
 
 
 def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) -> tuple[bool, str, str]:
@@ -36,7 +36,8 @@ def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) 
     ):
         pidfile = Path(folder) / "pid"
         pidfile.write_text(str(process.pid))  # the runner itself cannot be a node
-        network = Network("attach", (Group("n1", ("n1",), find={"pidfile": str(pidfile)}),))
+        group = Group(name="n1", members=("n1",), find={"pidfile": str(pidfile)})
+        network = Network(driver="attach", groups=(group,))
         driver = driver_class(network, folder=folder)
         try:
             driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)

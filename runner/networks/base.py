@@ -155,13 +155,14 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
     partners = _partners(network)
     for group in network.groups:
         for position, name in enumerate(group.members):
+            stake = group.stakes[position] if group.stakes and not group.helper else 1.0
             node = NodeInfo(
-                name,
-                group.name,
-                len(nodes) + 1,
+                name=name,
+                group=group.name,
+                index=len(nodes) + 1,
                 zone=group.zones[position] if group.zones else "",
                 host=group.hosts[position] if group.hosts else "",
-                stake=0.0 if group.helper else group.stakes[position] if group.stakes else 1.0,
+                stake=0.0 if group.helper else stake,  # helpers are not part of the quorum
                 labels=group.labels[position] if group.labels else {},
                 comes_back=name not in group.stay_down,
                 helper=group.helper,
@@ -174,14 +175,14 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
 
 
 def _partners(network: Network) -> dict[str, dict[str, str]]:
-    """Return each participant's node in every group in which it has exactly one."""
+    """Return participant → group → node, for the groups in which the participant has exactly one node."""
     partners: dict[str, dict[str, str]] = {}
     for group in network.groups:
         node_counts = Counter(group.participants)
         for participant, name in zip(group.participants, group.members, strict=False):
-            partners.setdefault(participant, {}).update(
-                {group.name: name} if node_counts[participant] == 1 else {}
-            )
+            node_by_group = partners.setdefault(participant, {})
+            if node_counts[participant] == 1:
+                node_by_group[group.name] = name
     return partners
 
 

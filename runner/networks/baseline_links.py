@@ -40,7 +40,7 @@ def baseline_rules(links: Sequence[Links], nodes: Sequence[NodeInfo]) -> tuple[L
 
 def _rules_for_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     """Return the rules for one item of ``links``: a region set, or a condition between two selections."""
-    if item.use is not None:
+    if item.use is not None:  # the name of a region set
         return _rules_for_regions(region_sets()[item.use], nodes)
     assert item.between is not None
     pool = Pool(tuple(nodes), Random(0))
@@ -56,7 +56,7 @@ def _rules_for_regions(regions: RegionSet, nodes: Sequence[NodeInfo]) -> list[Li
     for node in nodes:
         zones.setdefault(node.zone, []).append(node.name)
     for zone, members in zones.items():
-        if zone not in regions.places:
+        if zone not in regions.places:  # ``places`` is keyed by region name
             listing = ", ".join(members[:3]) + (f" and {len(members) - 3} more" if len(members) > 3 else "")
             problem = (
                 f"zone '{zone}' ({listing}) is not a region"

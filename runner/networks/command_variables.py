@@ -52,14 +52,14 @@ def node_variables(
 def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
     """Expand the variables in ``text``. Raises UnknownVariable.
 
-    ``others`` maps every node to its variables.
+    ``values`` holds the variables of the node that the text is for. ``others`` maps every node to its own.
     """
 
     def expand_reference(match: re.Match[str]) -> str:
         name, attribute = match[1], match[2]
         if match["arithmetic"] is not None:
             return _compute(match["arithmetic"], values, others)
-        if name is None:
+        if name is None:  # ``$$``
             return "$"
         # ``$GROUP.attribute`` refers to the node's partner in that group.
         if attribute is not None and values.get(f"{name}.") in others:
@@ -77,6 +77,7 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
             raise UnknownVariable(
                 f"unknown variable '${name}.{attribute}'{_suggestion(attribute, others[name])}"
             )
+        # Otherwise, ``.attribute`` is ordinary text after the variable, as in ``$name.log``.
         if name in values:
             return values[name] + (f".{attribute}" if attribute is not None else "")
         raise UnknownVariable(f"unknown variable '${name}'{_suggestion(name, [*values, *others])}")
@@ -129,8 +130,9 @@ def listed_nodes(
     all_nodes: Mapping[str, Mapping[str, str]],
     choose: Callable[[Targets], Sequence[str]],
 ) -> Sequence[str]:
-    """Return the nodes that the list ``one`` selects for ``node``. Only ``but`` may leave the list empty.
+    """Return the nodes that the list ``one`` selects, with the variables of ``node`` in its selector.
 
+    ``choose`` resolves a selector to node names. Only the exclusion field ``but`` may leave the list empty.
     Raises UnknownVariable and ChoiceError.
     """
     fields = {
@@ -145,10 +147,11 @@ def listed_nodes(
         return choose(selector)
     except ChoiceError:
         # An empty selection is no error if ``but`` excludes every node that would otherwise be selected.
-        if selector.but and set(choose(selector.model_copy(update={"but": None}))) <= set(
-            choose(Targets(of=selector.but))
-        ):
-            return ()
+        if selector.but:
+            candidates = set(choose(selector.model_copy(update={"but": None})))
+            excluded = set(choose(Targets(of=selector.but)))
+            if candidates <= excluded:
+                return ()
         raise
 
 
@@ -188,14 +191,17 @@ class NodeLists(Mapping[str, str]):
 def expand_neighbours(
     each: str, neighbours: Mapping[str, Sequence[str]], everyone: Mapping[str, Mapping[str, str]]
 ) -> dict[str, str]:
-    """Return every node's ``$neighbours``: the template ``each`` for each neighbour, comma-separated."""
+    """Return every node's ``$neighbours``: the template ``each`` for each neighbour, comma-separated.
+
+    ``everyone`` maps every node to its variables.
+    """
     items = {name: substitute(each, everyone[name], everyone) for name in neighbours}
     return {name: ",".join(items[peer] for peer in neighbours.get(name, ())) for name in everyone}
 
 
 def _suggestion(word: str, variable_names: Sequence[str] | Mapping[str, str]) -> str:
     """Return a "did you mean" suffix with the closest variable name, or an empty string."""
-    matches = difflib.get_close_matches(
-        word, [name for name in variable_names if not name.endswith(".")], 1, 0.6
-    )
+    # A key that ends in a dot names a partner node, and is not a variable.
+    candidates = [name for name in variable_names if not name.endswith(".")]
+    matches = difflib.get_close_matches(word, candidates, n=1, cutoff=0.6)
     return f"; did you mean '${matches[0]}'?" if matches else ""

@@ -66,7 +66,7 @@ class ExitAudit:
         kind = event["event"]
         if kind == "exited" and event["pid"] is not None:
             self._record_exit(node, is_expected=bool(event.get("expected")))
-        # The agent kills a node's new instances until the node is due to run again (``awaited``).
+        # During a replacement, the agent kills a node's new instances until it is due to run (``awaited``).
         elif kind == "replace":
             self._kept_down.add(node)
         elif kind in ("awaited", "started"):
@@ -87,7 +87,7 @@ class ExitAudit:
             report = "repeat" if node in self._stopped else "fault"
             self._stopped.add(node)
             self._kept_down.add(node)
-        if self._early_exits[node]:
+        if self._early_exits[node]:  # the runtime reported it while the agent was unreachable
             self._early_exits[node] -= 1
         else:
             self._unmatched[node].append(report)
@@ -101,7 +101,7 @@ class ExitAudit:
     def report_deployment_exits(self, nodes: Iterable[str]) -> None:
         """Report the nodes of a new deployment that exited before the agents attached."""
         for node in nodes:
-            self._emit_crash(node, None, certain=False, in_deployment=True)
+            self._emit_crash(node, code=None, certain=False, in_deployment=True)
 
     def check(self, node: str, ended: ContainerExit) -> None:
         """Compare the runtime's record of an exit with the agent's; emit ``crashed`` if it is unexplained.
@@ -113,17 +113,17 @@ class ExitAudit:
         exit.
         """
         report, is_reachable = self._pop_agent_report(node), True
-        if report is None:
+        if report is None:  # it may still be on its way
             is_reachable = self._flush(node)
             report = self._pop_agent_report(node)
-        if report == "fault":
+        if report == "fault":  # remember how this program exits on a fault's signal
             self._fault_codes[node] = ended.code
         if report == "crash" and node in self._failed_stops:
             # The agent has no exit code, without which the judge ascribes the exit to the stop command.
             if ended.is_oom or ended.code not in (None, 0, *SIGNALLED):
                 self._emit_crash(node, ended.code, certain=True)
         elif report in ("crash", "fault"):
-            return
+            return  # the agent has already reported this exit
         elif ended.is_oom:
             self._emit_crash(node, ended.code, certain=True)
         # SIGKILL or SIGTERM may come from a fault. An unreachable agent may still report that later.
@@ -137,6 +137,7 @@ class ExitAudit:
             # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
             # signal that an unreachable agent has yet to report.
             self._emit_crash(node, ended.code, certain=is_reachable and bool(ended.code))
+        # The stop was requested or a ``repeat``, but the exit code differs from that after a fault's signal.
         elif ended.code and ended.code != self._fault_codes.get(node):
             self._emit_crash(node, ended.code, certain=False)  # it may have failed just before it was stopped
 
@@ -157,7 +158,8 @@ class ExitAudit:
         """Wait for the events that the node's agent has yet to send; return whether it is reachable."""
         link = self._link()
         with suppress(LinkError):
-            # The agent may answer the first request before it handles an exit that is ready at the same time.
+            # Any reply follows the agent's earlier events; this one lists the nodes that it watches. Ask
+            # twice: the agent may answer the first request before it handles an exit of the same moment.
             replies = [link.request("watched", within_s=_FLUSH_WITHIN_S) for _ in range(2)]
             return all(node in reply["nodes"] for reply in replies)
         return False

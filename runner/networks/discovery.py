@@ -38,6 +38,7 @@ PORT_LABEL = "seatrial.port."
 def with_node_ports(group: Group, name: str) -> Group:
     """Return the group with the discovered ports of one member added. Its own ports take precedence."""
     labels = group.labels[group.members.index(name)] if group.labels else {}
+    # Discovery records ports as labels. Ignore a value that is not a port number (1 to 65535).
     ports = {
         key.removeprefix(PORT_LABEL): int(value)
         for key, value in labels.items()
@@ -85,6 +86,7 @@ def discovered_node(
 
 def natural_sort_key(node: NodeInfo) -> tuple[tuple[str, int], ...]:
     """Return a natural sort key: v2 sorts before v10."""
+    # Split the name into (text, digits) pairs. Text without a number sorts first.
     parts = re.findall(r"(\D*)(\d*)", node.name)
     return tuple((text, int(number or -1)) for text, number in parts)
 
@@ -96,7 +98,11 @@ def _metadata_value(
     source: Mapping[str, str],
     metadata: Mapping[str, Mapping[str, str]],
 ) -> str:
-    """Return the label or annotation named by ``source``; empty without one. Raises Missing."""
+    """Read the zone or stake (``attribute``) of the node ``name`` from its labels or annotations.
+
+    ``source`` is ``{"label": KEY}`` or ``{"annotation": KEY}``; if it is empty, so is the result. Raises
+    Missing if the node lacks that key.
+    """
     for kind, key in source.items():
         if key not in metadata[kind]:
             text = f"{name} has no {kind} '{key}' to read its {attribute} from"

@@ -104,13 +104,14 @@ class FoundDriver(abc.ABC):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Connect to the agents and have them locate the nodes, without modifying the network."""
         (folder / "logs").mkdir(exist_ok=True)
-        self._complaints = folder.resolve() / "logs" / "agent.log"
+        self._complaints = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and relays
         self._complaints.touch()
         self._lease_s, self._directory = lease_s, folder.resolve()
         self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
         self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
 
         def track_log_and_forward(event: Mapping[str, Any]) -> None:
+            """Remember the log path in a node's location (``place``) event, and pass every event on."""
             if event["event"] == "place" and "log" in event:
                 self._logs.pop(event["node"], None)
                 if event["log"]:
@@ -141,19 +142,21 @@ class FoundDriver(abc.ABC):
         ports = {node.name: group_of(self.network, node.name).ports for node in self.nodes}
         self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
         # Report each running node's location with a ``place`` event.
-        for node in (node for node in self.nodes if not group_of(self.network, node.name).waits):
+        for node in self.nodes:
+            if group_of(self.network, node.name).waits:  # it stays stopped until a ``start`` step
+                continue
             location = {"event": "place", "node": node.name, **locations[node.name]}
             track_log_and_forward({**location, "why": "found", "at": time.monotonic(), "host": node.host})
         fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
-        """Wait for the groups that have a readiness check; no nodes are started."""
+        """Report healed leftovers of earlier runs, and wait until the nodes are ready. None are started."""
         for text in state_directories.summarize_undone(self.link.undone):
             report(text)
         report(f"attached to {len(self.nodes)} node{'s' if len(self.nodes) > 1 else ''}")
         try:
             for group in self.network.groups:
-                if not group.waits:
+                if not group.waits:  # a waiting group stays stopped until a ``start`` step
                     wait_ready(self, group, meanwhile, self._base)
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
@@ -183,7 +186,10 @@ class FoundDriver(abc.ABC):
         return remaining
 
     def _send_bye(self, deadline: float) -> Mapping[str, Any]:
-        """Send ``bye``, retrying a hung or broken connection until the deadline. Raises LinkError."""
+        """Tell the agents to heal and exit (``bye``), and return their reply. Raises LinkError.
+
+        While a connection is interrupted (``away``), retry until the deadline.
+        """
         while True:
             try:
                 reply: Mapping[str, Any] = self.link.request("bye", within_s=END_WITHIN_S)
@@ -223,13 +229,15 @@ class FoundDriver(abc.ABC):
         """Describe a node for the agent's ``attach`` request."""
         group = group_of(self.network, node.name)
         description: dict[str, Any] = {"name": node.name, "ports": dict(group.ports)}
+        # A node that waits for a ``start`` step cannot be located yet.
         description |= {"absent": True} if group.waits else {"find": dict(self._find(node))}
-        if self.network.replaces_nodes:
+        if self.network.replaces_nodes:  # wipes, upgrades and late starts replace its container or pod
             description |= {
                 "replaceable": True,
                 "version": group.version,
                 "versions": {version: {} for version in group.versions},
             }
+        # ``_put`` expands the node's variables.
         if group.addresses:
             description["addresses"] = [self._put(address, node.name) for address in group.addresses]
         if group.run:
@@ -248,7 +256,7 @@ class FoundDriver(abc.ABC):
         return (self._base / self._put(text, name)).resolve()
 
     def _put(self, text: str, name: str) -> str:
-        """Expand a node's variables in ``text``. Raises UnknownVariable."""
+        """Expand the variables of the node ``name`` in ``text``. Raises UnknownVariable."""
         all_nodes = {
             node.name: command_variables.node_variables(
                 node,
@@ -294,7 +302,7 @@ class FoundDriver(abc.ABC):
         If the agent exited, quote its last line of stderr.
         """
         kind = error.kind if isinstance(error, LinkError) else ""
-        if kind == "held":
+        if kind == "held":  # another run has locked the network
             return Held(str(error))
         log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
         if kind == "lost" and log_lines:

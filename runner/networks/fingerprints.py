@@ -37,7 +37,10 @@ class NodeProgram:
 def of_command(
     group: str, words: Sequence[str], *, folder: str, path: str, version: str = ""
 ) -> Iterator[NodeProgram]:
-    """Yield a command's executable and any script or program that it is given to run."""
+    """Yield the executable of the command ``words``, and any script or program that it is given to run.
+
+    ``folder`` is the command's working directory, and ``path`` is its PATH.
+    """
     if not words:
         return
     name = words[0]
@@ -72,7 +75,7 @@ def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
 
     def hash_and_emit() -> None:
         hashes: dict[tuple[int, int], str] = {}
-        entries = {
+        entries = {  # keyed by content, to drop duplicates
             tuple(entry.items()): entry for entry in (_fingerprint(program, hashes) for program in unique)
         }
         on_event({"event": "programs", "at": time.monotonic(), "programs": list(entries.values())})

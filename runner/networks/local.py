@@ -70,21 +70,22 @@ class LocalDriver:
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
         state_args = [] if self._state is None else ["--state", str(self._state)]
-        to_agent, from_agent = os.pipe(), os.pipe()
+        agent_stdin, write_fd = os.pipe()
+        read_fd, agent_stdout = os.pipe()
         with log_path.open("wb") as log:
             self._agent = subprocess.Popen(
                 [sys.executable, "-E", "-s", str(AGENT), *state_args],
-                stdin=to_agent[0],
-                stdout=from_agent[1],
+                stdin=agent_stdin,
+                stdout=agent_stdout,
                 stderr=log,
                 start_new_session=True,
                 cwd="/",
             )
-        os.close(to_agent[0])
-        os.close(from_agent[1])
+        os.close(agent_stdin)
+        os.close(agent_stdout)
 
         def connect(event_callback: OnEvent) -> AgentLink:
-            link = AgentLink(from_agent[0], to_agent[1], event_callback)
+            link = AgentLink(read_fd, write_fd, event_callback)
             try:
                 link.handshake()
             except LinkError:
@@ -97,9 +98,10 @@ class LocalDriver:
         try:
             self.link.join(HOST, connect)
             addresses = self.link.request(
-                "create", nodes=[self._described(node, []) for node in self.nodes], within_s=60
+                "create", nodes=[self._described(node, argv=[]) for node in self.nodes], within_s=60
             )["addresses"]
         except LinkError as error:
+            # Give a failing agent time to exit, so that its last log line has the cause.
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._agent.wait(2)
             log_lines = log_path.read_text(errors="replace").strip().splitlines()
@@ -139,7 +141,7 @@ class LocalDriver:
                 within_s=60,
             )
             for group in self.network.groups:
-                if not group.waits:
+                if not group.waits:  # a waiting group stays stopped until a ``start`` step
                     self._start_group(group, report)
             fingerprints.emit_programs(self._programs(), self._on_event)
             self._setup_runner.after_start(report, meanwhile)
@@ -266,9 +268,9 @@ class LocalDriver:
         # Lists that differ by node are expanded only on use. Groups without such lists are skipped.
         variables: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
-            for name in (
-                group.members if any(map(command_variables.differs_by_node, group.lists.values())) else ()
-            ):
+            if not any(map(command_variables.differs_by_node, group.lists.values())):
+                continue
+            for name in group.members:
                 node_lists: Any = command_variables.NodeLists(group, name, all_nodes, self._select)
                 variables[name] = ChainMap(node_lists, all_nodes[name])
         return variables
@@ -314,7 +316,7 @@ class LocalDriver:
 
     def _disk_spec(self, name: str) -> dict[str, Any] | None:
         """Describe the node's dedicated file system; None unless a disk fault targets the node."""
-        slow = self.network.disks.get(name)
+        slow = self.network.disks.get(name)  # whether a fault slows the node's I/O
         return None if slow is None else {"bytes": DISK_BYTES, "slow": slow}
 
     def _version_overrides(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
@@ -337,7 +339,7 @@ class LocalDriver:
     def _programs(self) -> Iterator[fingerprints.NodeProgram]:
         """Yield every version of each group's program. Call after set-up, which may build them."""
         for group in self.network.groups:
-            if group.use is not None:
+            if group.use is not None:  # a built-in network, which Seatrial's version identifies
                 yield fingerprints.NodeProgram(group.name, f"{group.use} of Seatrial {runner.__version__}")
                 continue
             node = next(member for member in self.nodes if member.name == group.members[0])
@@ -421,16 +423,15 @@ class LocalDriver:
         report(f"starting {group.name}: {count} node{'s' if count > 1 else ''}")
         reply = self.link.request("start", nodes=list(group.members), within_s=60)
         errors = reply.get("errors", {})
-        for name in (member for member in group.members if member in errors):
-            raise NetworkError(f"{name} could not be started: {errors[name]}")
+        for name in group.members:
+            if name in errors:
+                raise NetworkError(f"{name} could not be started: {errors[name]}")
         wait_ready(self, group, self._meanwhile, self._base)
 
 
 def _base_environment() -> dict[str, str]:
     """Return the nodes' base environment: PATH, locale and time zone, but no user data."""
-    return {
+    inherited = {
         variable: os.environ[variable] for variable in ("LANG", "LC_ALL", "TZ") if variable in os.environ
-    } | {
-        "PATH": program_lookup.path(),
-        "HOME": "/nonexistent",
     }
+    return inherited | {"PATH": program_lookup.path(), "HOME": "/nonexistent"}

@@ -36,7 +36,7 @@ def local_agents() -> list[LocalAgent]:
         pid = int(entry.name) if entry.name.isdigit() else 0
         if _is_local(_cmdline(pid)) and _may_signal(entry) and (stat := _stat(pid)) is not None:
             agent_processes[pid] = stat
-    # stat[0] is the parent PID.
+    # ``stat`` is (parent PID, start time). An outermost process has no agent process as its parent.
     outermost = [(pid, stat) for pid, stat in agent_processes.items() if stat[0] not in agent_processes]
     return sorted(
         (
@@ -93,6 +93,7 @@ def remove_leftover_groups() -> dict[str, str | None]:
 def _is_local(cmdline: bytes) -> bool:
     """Return whether a command line belongs to a local agent rather than a daemon."""
     arguments = cmdline.split(b"\0")
+    # ``MARK`` is the agent's script, and ``DAEMONS`` are the subcommands that may follow it.
     return any(
         MARK in argument and next_argument not in DAEMONS for argument, next_argument in pairwise(arguments)
     )
@@ -125,5 +126,10 @@ def _stat(pid: int) -> tuple[int, int] | None:
     """Return a process's parent PID and start time (ticks), or None if it is gone or a zombie."""
     with suppress(OSError, ValueError, IndexError):
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        return None if fields[0] == "Z" else (int(fields[1]), int(fields[19]))
+        # These fields follow the command name, which may itself contain spaces and parentheses.
+        state = fields[0]
+        if state == "Z":
+            return None
+        parent_pid, start_ticks = int(fields[1]), int(fields[19])
+        return parent_pid, start_ticks
     return None

@@ -36,6 +36,7 @@ def missing(network: Network, folder: Path) -> list[str]:
 
     Relative paths are resolved against ``folder``.
     """
+    # The network's ``needs`` setting maps programs to installation hints.
     messages, needs = [], network.place.get("needs", {})
     for program, install_hint in needs.items():
         exists = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
@@ -53,6 +54,7 @@ def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
     Only bare names are included, because a path may refer to the output of a set-up step.
     """
     commands = [step.run[0] for step in network.setup if step.run]
+    # Any set-up command may install programs, so only the first one is certain to be needed already.
     if commands:
         starts = [(commands[0], "the first set-up step runs it")]
     else:

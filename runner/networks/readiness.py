@@ -37,6 +37,7 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, fol
         meanwhile()
         waiting = unready(driver, ready, waiting, log_offsets, folder)
         if waiting and time.monotonic() > deadline:
+            # For an HTTP check, query the first node once more, in case it has a specific problem to report.
             cause = ready.http and _http_failures(driver, ready, waiting[:1], folder).get(waiting[0])
             raise NetworkError(
                 f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
@@ -67,7 +68,10 @@ def unready(
 
 
 def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:
-    """Return the nodes whose URL does not respond, each with its TLS problem, if any."""
+    """Return the nodes that fail the HTTP readiness check, each with its cause.
+
+    The cause is a TLS problem or an unknown variable, and otherwise empty.
+    """
     nodes = {node.name: node for node in driver.nodes}
     queries, failures = [], {}
     for name in names:
@@ -81,10 +85,12 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
             "node": name,
             "port": url.port or (443 if url.scheme == "https" else 80),
             "path": (url.path or "/") + (f"?{url.query}" if url.query else ""),
+            # A variable in the URL's host part stands for the node's address.
             "host": nodes[name].address if "$" in (url.hostname or "") else (url.hostname or "127.0.0.1"),
         }
         try:
             if url.scheme == "https":
+                # Certificate paths may use ``$data``, but not every driver has data directories.
                 data = getattr(driver, "data_of", lambda _: None)(name)
                 variables = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
                 substitution = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
@@ -110,7 +116,10 @@ def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:
 
 
 def _logs(driver: Driver, names: list[str], text: str, log_offsets: Mapping[str, int]) -> Mapping[str, Any]:
-    """Have the agents search the nodes' logs (the ``logged`` request). Raises LinkError."""
+    """Have the agents search the nodes' logs for ``text``, from ``log_offsets`` on. Raises LinkError.
+
+    Return node → ``found``, the offset for the next search (``read``), and the ``last`` line.
+    """
     files = {name: str(log) for name in names if (log := driver.log_of(name)) is not None}
     if not files:
         return {}
@@ -140,10 +149,14 @@ def describe_failure(ready: Ready) -> str:
 
 
 def _raise_if_exited(driver: Driver, names: list[str], absent_since: dict[str, float]) -> None:
-    """Raise NetworkError if a node has had no process for longer than a start takes to appear."""
-    members = driver.link.request("members", nodes=names)
+    """Raise NetworkError if a node has had no process for longer than ``ABSENT_S``.
+
+    A node that has just been started may briefly have none. ``absent_since`` holds the time at which each
+    node was first seen without a process, and is updated in place.
+    """
+    processes_by_node = driver.link.request("members", nodes=names)
     for name in names:
-        if members.get(name):
+        if processes_by_node.get(name):
             absent_since.pop(name, None)
         elif time.monotonic() - absent_since.setdefault(name, time.monotonic()) > ABSENT_S:
             error_line = _error_line(driver, name)
@@ -157,7 +170,10 @@ def _error_line(driver: Driver, name: str) -> str:
     if (log := driver.log_of(name)) is None:
         return ""
     reply = driver.link.request("crash_line", eye=True, within_s=READ_WITHIN_S, node=name, file=str(log))
-    return str(reply["text"] or _logs(driver, [name], "", {}).get(name, {}).get("last") or "")
+    if reply["text"]:
+        return str(reply["text"])
+    search_result = _logs(driver, [name], text="", log_offsets={}).get(name, {})
+    return str(search_result.get("last") or "")
 
 
 def _log_hint(driver: Driver, name: str) -> str:

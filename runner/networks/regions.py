@@ -29,7 +29,7 @@ class RegionSet:
         """Return the one-way delay in seconds from region ``here`` to ``there``; 0 within a region."""
         if here == there:
             return 0.0
-        return self.rtt_ms[here, there] / 2000
+        return self.rtt_ms[here, there] / 2000  # half the round trip, from milliseconds to seconds
 
 
 @functools.cache

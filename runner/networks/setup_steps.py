@@ -77,6 +77,7 @@ class SetupRunner:
         Running set-up again instead could generate different keys. ``kept`` records each copy's path.
         """
         data, snapshots = self._run / "data", self._run / SNAPSHOT_DIRECTORY
+        # ``_saved`` has every node. Each copy runs in a thread, so that ``meanwhile`` is still called.
         with_data = [name for name in self._saved if any((data / name).iterdir())]
         with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
             for name in with_data:
@@ -131,7 +132,8 @@ class SetupRunner:
                 step, name, command_variables.substitute_all(step.run or (), values, all_values), meanwhile
             )
             if step.save:
-                (self._saved[name] if name else self._shared)[step.save] = output
+                saved_variables = self._saved[name] if name else self._shared
+                saved_variables[step.save] = output
 
     def _command(self, step: Setup, name: str | None, argv: Sequence[str], meanwhile: Meanwhile) -> str:
         """Run a command, retrying until the step's ``within``, and return its standard output.
@@ -144,7 +146,7 @@ class SetupRunner:
         failure = ""
         while True:
             left_s = max(PAUSE_S, deadline - time.monotonic())
-            offset = log.stat().st_size if log.exists() else 0
+            offset = log.stat().st_size if log.exists() else 0  # where this attempt's output begins
             try:
                 reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
@@ -174,7 +176,7 @@ class SetupRunner:
             node=name,
             log=str(log),
             timeout=within_s,
-            within_s=within_s + 10,
+            within_s=within_s + 10,  # the agent's own timeout must fire first
             meanwhile=meanwhile,
         )
         return reply

@@ -69,7 +69,13 @@ class SshDriver(AttachDriver):
         """Check that an SSH client is installed; see ``drivers.installed``."""
         program = shutil.which("ssh")
         remedy = "" if program else "install OpenSSH's client; only 'driver: ssh' needs it"
-        return Capability("ssh", program is not None, False, program or "'ssh' was not found in PATH", remedy)
+        return Capability(
+            "ssh",
+            ok=program is not None,
+            needed=False,
+            detail=program or "'ssh' was not found in PATH",
+            remedy=remedy,
+        )
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -88,9 +94,11 @@ class SshDriver(AttachDriver):
             name = f"host {entry['name']}"
             if healed.left:
                 remedy = "check that 'ssh' logs in without a prompt, as root or with passwordless sudo"
-                yield Capability(name, False, True, healed.left[0], remedy)
+                yield Capability(name, ok=False, needed=True, detail=healed.left[0], remedy=remedy)
             else:
-                yield Capability(name, True, True, "SSH login works and the agent can run as root")
+                yield Capability(
+                    name, ok=True, needed=True, detail="SSH login works and the agent can run as root"
+                )
 
     @staticmethod
     def foretell(network: Network) -> Iterator[str]:
@@ -126,7 +134,7 @@ class SshDriver(AttachDriver):
                 ssh_config=self.network.place.get("ssh_config"),
                 hosts=self._used_hosts(),
             ).save()
-        if self.link.several:
+        if self.link.several:  # more than one host
             # Nodes without a declared or public address may have a public address that is not known.
             self.link.unlisted = frozenset(
                 name
@@ -163,6 +171,7 @@ class SshDriver(AttachDriver):
                 host.name: pool.submit(login_addresses, host, self.network.place)
                 for host, _ in self._used_hosts()
             }
+        # A node that shares its network namespace (``shared``) does not get the host's interface addresses.
         self.link.nat_addresses = {
             node.host: [
                 *(() if reply[node.name]["shared"] else self.link.interface_addresses(node.host)),
@@ -191,7 +200,12 @@ class SshDriver(AttachDriver):
             for arguments in (["attach", "--state", state, "--run", self._run], ["heal", "--state", state])
         )
         return CommandTransport(
-            attach, heal, Path(f"{host}:{state}"), self._run, self._complaints, deployment.bootstrap_payload()
+            attach=attach,
+            heal=heal,
+            state=Path(f"{host}:{state}"),
+            run=self._run,
+            complaints=self._complaints,
+            sent=deployment.bootstrap_payload(),
         )
 
     def _host_of(self, node: NodeInfo) -> str:
@@ -226,6 +240,7 @@ def heal_recorded(
     """
     within = Path(record.run_directory) if only_own else None
     healed = dict(_heal_hosts(record.hosts, {"ssh_config": record.ssh_config}, within))
+    # A host is clean if no faults are ``left`` and no live run holds its lock.
     if not any(result.left or result.holder for result in healed.values()):
         path.unlink(missing_ok=True)
     hint = f" (if the host no longer exists, delete {path})"
@@ -267,7 +282,8 @@ def _is_public(address: str) -> bool:
 def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
     """Return the IP addresses at which ``ssh`` reaches a host, except those with only a local meaning.
 
-    Behind a jump host or proxy, a DNS name is not resolved, because it may mean another machine here.
+    ``place`` holds the driver settings. Behind a jump host or proxy, a DNS name is not resolved, because it
+    may mean another machine here. If a lookup fails, the addresses found so far are returned.
     """
     candidates = [host.address or host.name]
     program, *arguments = command(host, place, ["true"])
@@ -279,13 +295,14 @@ def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
         }
         candidates.append(config["hostname"])
         if not config.keys() & {"proxyjump", "proxycommand"}:
+            # Item 4 of a result is the socket address, which begins with the IP address.
             candidates += [str(info[4][0]) for info in socket.getaddrinfo(config["hostname"], None)]
     addresses = dict.fromkeys(ip_address(text) for text in candidates if is_address(text))
     return [str(address) for address in addresses if not (address.is_loopback or address.is_link_local)]
 
 
 def command(host: Host, place: Mapping[str, Any], words: Sequence[str]) -> list[str]:
-    """Return the ``ssh`` command that runs the argument list ``words`` on a host."""
+    """Return the ``ssh`` command that runs the arguments ``words`` on a host; ``place`` has its settings."""
     settings = {**OPTIONS, "Port": host.port, "User": host.user}
     options = [f"-o{key}={value}" for key, value in settings.items() if value is not None]
     config = ["-F", place["ssh_config"]] if place.get("ssh_config") else []

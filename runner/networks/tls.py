@@ -70,7 +70,9 @@ class TlsFields(Values):
 
 def _expand_switch(value: Any) -> Any:
     """Expand ``tls: true`` to the default settings, and ``tls: false`` to None."""
-    return {} if value is True else None if value is False else value
+    if value is True:
+        return {}
+    return None if value is False else value
 
 
 TlsField = Annotated[
@@ -90,8 +92,9 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
     for name in ("ca", "cert", "key"):
         if (source := getattr(tls, name)) is not None:
             settings[name] = _read_pem(name, source, folder, put)
-            for line in settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0].split():
-                if len(line) >= _KEY_LINE:
+            private_key_body = settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0]
+            for line in private_key_body.split():
+                if len(line) >= _KEY_LINE:  # shorter lines are too unspecific to redact
                     register(line)
     try:
         read_tls(settings)

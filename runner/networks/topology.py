@@ -92,7 +92,7 @@ def vertices(topology: Topology, nodes: Sequence[NodeInfo]) -> tuple[str, ...]:
         raise ChoiceError(
             f"{topology.shape} with 'degree: {degree}' needs at least {degree + 1} nodes, not {count}"
         )
-    if count * degree % 2:
+    if count * degree % 2:  # every edge has two ends, so the degrees must add up to an even number
         raise ChoiceError(f"no graph of {count} nodes has degree {degree}: make one of the numbers even")
     return names
 

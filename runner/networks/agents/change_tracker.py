@@ -33,10 +33,10 @@ class ChangeTracker:
         """
         with self._lock:
             confirmed_keys = [
-                key
-                for key, events_by_host in self._confirmations.items()
-                # key[0] is the generation. If its recipients were not recorded, all hosts must confirm.
-                if events_by_host.keys() >= self._recipients.get(key[0], hosts) - away
+                (generation, change_key)
+                for (generation, change_key), events_by_host in self._confirmations.items()
+                # If the generation's recipients were not recorded, all hosts must confirm.
+                if events_by_host.keys() >= self._recipients.get(generation, hosts) - away
             ]
             return [
                 _merge_events(self._confirmations.pop(key), several=len(hosts) > 1) for key in confirmed_keys

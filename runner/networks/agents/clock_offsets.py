@@ -33,11 +33,13 @@ class ClockOffset:
     def exchange(self, before: float, after: float, hello: Mapping[str, Any]) -> None:
         """Update the estimate from a ``hello`` round trip, unless that would widen the error bound.
 
-        ``before`` and ``after`` are the runner's send and receive times.
+        ``before`` and ``after`` are the runner's send and receive times. The reply ``hello`` has the host's
+        monotonic time (``now``) and its wall time (``wall_ns``).
         """
         half_round_trip_s = (after - before) / 2
         if half_round_trip_s > self.error_s(after):
             return
+        # Assume that the host read its clock halfway through the round trip.
         self.offset_s = float(hello["now"]) - (before + after) / 2
         self._half_round_trip_s, self._measured_at = half_round_trip_s, after
         self._wall_offset_s = float(hello["wall_ns"]) / 1e9 - float(hello["now"])
@@ -101,12 +103,11 @@ def moved_state(state: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]
     Only the sections with per-node conditions are converted. See ``NetworkModel.describe`` for the format.
     """
     kinds = node_condition_kinds()
-    return {
-        key: {node: kinds[key].moved(condition, move) for node, condition in section.items()}
-        if key in kinds
-        else section
-        for key, section in state.items()
-    }
+    converted = dict(state)
+    for key, section in state.items():
+        if key in kinds:
+            converted[key] = {node: kinds[key].moved(condition, move) for node, condition in section.items()}
+    return converted
 
 
 def _is_number(value: Any) -> bool:

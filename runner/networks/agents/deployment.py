@@ -69,7 +69,7 @@ def unpack() -> list[str]:
 
 
 def attach(state: str, run: str) -> list[str]:
-    """Return the command that relays stdin and stdout to the daemon for directory ``state``."""
+    """Return the command that relays stdin and stdout to the agent daemon of state directory ``state``."""
     agent = f"{folder()}/faults/agent/__main__.py"
     return ["python3", "-E", "-s", agent, "attach", "--state", state, "--run", run]
 
@@ -100,6 +100,7 @@ def bootstrap_command(words: Sequence[str]) -> list[str]:
 @cache
 def bootstrap_payload() -> bytes:
     """Return the loader and code archive that a ``bootstrap_command`` command reads first from stdin."""
+    # The bootstrap executes only the first line, so the loader's source is quoted as one ASCII literal.
     return f"exec({(AGENT / 'host' / 'piped.py').read_text()!a})\n".encode() + archive()
 
 

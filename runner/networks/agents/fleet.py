@@ -130,7 +130,10 @@ class Fleet:
         self._send_peer_addresses()
 
     def known_addresses(self) -> dict[str, list[str]]:
-        """Return the addresses by which other hosts know each node."""
+        """Return the addresses by which other hosts know each node.
+
+        NAT addresses are added, and addresses that occur on several hosts are dropped where possible.
+        """
         addresses = routing.with_host_addresses(self._addresses, self.nat_addresses, self.host_of)
         return routing.own_addresses(addresses, self.host_of)
 
@@ -140,7 +143,8 @@ class Fleet:
             requests: dict[str, Callable[[], Any]] = {}
             addresses = self.known_addresses()
             # With only one host, there are no remote nodes and nothing is sent.
-            for host in self._hosts.values() if self.several else ():
+            recipients = self._hosts.values() if self.several else ()
+            for host in recipients:
                 peers = {
                     node: node_addresses
                     for node, node_addresses in addresses.items()
@@ -214,7 +218,7 @@ class Fleet:
         return self._host_of.get(node) or next(iter(self._hosts))
 
     def _host_of_query(self, key: str) -> str:
-        """Return the host whose monitor process runs the query with this key."""
+        """Return the host of the node that a polled query asks. An unknown key is taken as a node's name."""
         return self.host_of(self._node_of.get(key, key))
 
     @property
@@ -270,12 +274,14 @@ class Fleet:
         if not self._hosts:
             raise LinkError("no agent is connected", "lost")
         options = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
+        # A ``reconcile`` request carries fault changes. No node may change hosts while they are split up.
         if do == "reconcile":
             with self._placement_lock:
                 return self._request(do, fields, options)
         if do in SYNCHRONIZED_REQUESTS and self.several:
             # All hosts get the same start time and the same random marker.
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
+            # Heartbeats (``watch``) and reachability scans (``sweep``) need the routes around firewalls.
             if do != "observe" and self.probe_routes.routed:
                 fields["routes"] = self.probe_routes.rows()
             # A new heartbeat watch or sampling request discards the state of the previous one.
@@ -306,14 +312,14 @@ class Fleet:
         the timeout.
         """
         requests: dict[str, Callable[[], Any]] = {}
+        # ``observe`` replaces the polled queries. Later requests name them by key, so remember their nodes.
         if do == "observe":
             self._node_of = {
                 query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
             }
+        host_of = self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
         for host in self._hosts.values():
-            host_fields = routing.request_for_host(
-                do, fields, host.name, self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
-            )
+            host_fields = routing.request_for_host(do, fields, host.name, host_of)
             if host_fields is not None:
                 requests[host.name] = host.prepare_request(do, host_fields, **options)
         # A request that involves no particular host goes to the first one.
@@ -365,6 +371,7 @@ class Fleet:
         errors: dict[str, LinkError] = {}
         if len(requests) > 1 and self._pool is None:
             self._pool = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="fleet")
+        # A single request is sent in this thread. Several are submitted to the pool before any is awaited.
         result_getters = requests
         if len(requests) > 1 and self._pool is not None:
             result_getters = {name: self._pool.submit(send).result for name, send in requests.items()}
@@ -390,8 +397,9 @@ class Fleet:
             self._on_event(self._handle_link_event(host.name, event))
             return
         converted = convert_timestamps(event, host.offset.to_runner)
-        timestamp = event.get("since" if kind in ("beat", "port_beat") else "at")
-        converted |= {"host": host.name, **({} if timestamp is None else {"raw": timestamp})}
+        # ``raw`` keeps the unconverted timestamp, which a heartbeat event has in ``since``.
+        raw_timestamp = event.get("since" if kind in ("beat", "port_beat") else "at")
+        converted |= {"host": host.name, **({} if raw_timestamp is None else {"raw": raw_timestamp})}
         if kind == "began":
             self._changes.record_began(host.name, converted)
             self._emit_began()
@@ -421,6 +429,7 @@ class Fleet:
         with self._lock:
             if raw_event["event"] == "sending":
                 confirmed = self._heartbeats.sending(host.name, converted["from"], converted["at"])
+            # ``pair`` is (sending node, receiving node). Within one host, a report needs no confirmation.
             elif (sender := self.host_of(raw_event["pair"][0])) == host.name:
                 confirmed = [converted]
             else:  # the timestamp is on the sending host's clock
@@ -439,7 +448,8 @@ class Fleet:
             if event.get("healed"):
                 self._healed.add(host)
             # ``gone`` is reserved for the loss of the last host.
-            if self._given_up < self._hosts.keys():
+            other_hosts_remain = self._given_up < self._hosts.keys()
+            if other_hosts_remain:
                 tagged["event"] = "given_up"
         # ``back`` is the time of the reconnect, or None while the host is disconnected.
         elif event["back"] is None:
@@ -447,11 +457,11 @@ class Fleet:
         else:
             self._unreachable.discard(host)
             self._resend_peer_addresses()
-        self._emit_began()
+        self._emit_began()  # a fault change may have been waiting only for this host's confirmation
         return tagged
 
     def _emit_began(self) -> None:
-        """Emit ``began`` for each change that all reachable hosts have confirmed."""
+        """Emit a ``began`` event for each fault change that all reachable hosts have confirmed."""
         for event in self._changes.pop_confirmed(self._hosts.keys(), self._unreachable):
             self._on_event(event)
 

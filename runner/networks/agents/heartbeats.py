@@ -37,7 +37,7 @@ class Heartbeats:
         self._reported: dict[_Pair, bool] = {}
 
     def sending(self, host: str, since: float, until: float) -> list[dict[str, Any]]:
-        """Record a host's interval of uninterrupted sending; return newly confirmed events."""
+        """Record when a host sent heartbeats without a gap; return the reachability changes this confirms."""
         self._sending_intervals[host] = (since, until)
         pairs = [pair for pair, events in self._unconfirmed.items() if events[0]["sender"] == host]
         return [event for pair in pairs for event in self._pop_confirmed(pair)]
@@ -49,6 +49,7 @@ class Heartbeats:
         resumed, and ``way`` is the method of a port probe.
         """
         pair = (event["pair"][0], event["pair"][1], event.get("port"), event.get("way"))
+        # Without ``since``, take the latest time at which the change can have happened.
         since = event["at"] - REPORT_DELAY_S if event["since"] is None else event["since"]
         self._unconfirmed.setdefault(pair, []).append({**event, "since": since, "sender": sender})
         return self._pop_confirmed(pair)
@@ -63,9 +64,9 @@ class Heartbeats:
         while events:
             event, next_events = events[0], events[1:2]
             if not event["through"]:
-                sending_since, sending_until = self._sending_intervals.get(
-                    event["sender"], (0.0, float("-inf"))
-                )
+                never_sent = (0.0, float("-inf"))
+                sending_since, sending_until = self._sending_intervals.get(event["sender"], never_sent)
+                # Heartbeats can be lost only from the time that they were being sent.
                 loss_start = max(sending_since, event["since"])
                 has_sending_gap = sending_since > event["since"]
                 # If heartbeats resumed right after a gap in sending, that gap explains the loss.
@@ -73,7 +74,9 @@ class Heartbeats:
                     del events[0]
                     continue
                 # Keep the loss queued until the sender reports that it was sending for long enough.
-                if sending_until < loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0):
+                # After a gap, the receiver also needs time to report that heartbeats resumed.
+                confirmed_at = loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0)
+                if sending_until < confirmed_at:
                     break
                 event["since"] = loss_start
             del events[0], event["sender"]

@@ -36,7 +36,11 @@ class Host:
         eye: bool = False,
         meanwhile: Callable[[], None] | None = None,
     ) -> Callable[[], Any]:
-        """Return a callable that sends the request; times in ``fields`` are on the runner's clock."""
+        """Return a callable that sends a request of type ``do`` to this host's agent.
+
+        Times in ``fields`` are on the runner's clock. ``eye`` addresses the agent's monitor process.
+        ``meanwhile`` is called while waiting and can raise to abort.
+        """
         converted = self._to_host_clock(fields)
         return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **converted)
 

@@ -120,7 +120,7 @@ class AgentLink:
             # Without the request's fields, which may hold credentials.
             outcome = replies[0].get("error", "ok") if replies else "no reply"
             _log.debug("agent request '%s' took %.0f ms: %s", do, (time.monotonic() - sent_at) * 1e3, outcome)
-        if not replies:
+        if not replies:  # the reader thread has reached EOF and woken all waiting requests
             raise LinkError(f"the agent exited before it responded to '{do}'", "lost")
         reply = replies[0]
         if "error" in reply:
@@ -218,5 +218,6 @@ def _wait_for_reply(done: threading.Event, within_s: float, meanwhile: Callable[
             return True
         if meanwhile is not None:
             meanwhile()
+        # A slice that overran by more than ``STEP_S`` was suspended, so only that much of it counts.
         remaining_s -= min(time.monotonic() - slice_start, slice_s + STEP_S)
     return False

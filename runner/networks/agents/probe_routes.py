@@ -30,6 +30,7 @@ class ProbeRoutes:
 
     def rows(self) -> list[list[Any]]:
         """Return the ``routes`` field: rows of sender, receiver, IP protocol and [address, port] targets."""
+        # A target is (protocol, address, port), and all targets of a pair have the same protocol.
         return [
             [*pair, targets[0][0], [list(target[1:]) for target in targets]]
             for pair, targets in self.routed.items()
@@ -53,7 +54,7 @@ def survey_routes(
     }
 
     def send_and_collect(pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
-        """Have the agents probe ``pairs``, and record the probes that have arrived so far."""
+        """Have the agents probe ``pairs``, and record the probes that arrived. ``last`` ends the survey."""
         reply = request("survey", eye=True, pairs=pairs, last=last, within_s=30)
         for sender, receiver, protocol, address, port in reply["arrived"]:
             arrived[sender, receiver].add((protocol, address, port))
@@ -63,17 +64,18 @@ def survey_routes(
         return [
             pair
             for pair, targets in arrived.items()
-            if sum(target[0] == _DATAGRAM for target in targets) < _DATAGRAM_PORTS
+            if sum(protocol == _DATAGRAM for protocol, _, _ in targets) < _DATAGRAM_PORTS
         ]
 
     def unreachable() -> list[Pair]:
+        """Return the pairs whose default UDP probes are blocked, and that have no other route."""
         return [pair for pair in udp_blocked() if not _choose_targets(arrived[pair])]
 
     def probe(pairs: Sequence[Sequence[Any]]) -> None:
         """Probe (sender, receiver, *ports) entries, retrying while any pair remains blocked."""
         for _ in range(ATTEMPTS if pairs else 0):
             send_and_collect(pairs)
-            send_and_collect()
+            send_and_collect()  # without pairs, this only collects
             if not udp_blocked():
                 return
             time.sleep(TRANSIT_S)
@@ -99,15 +101,19 @@ def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str
     for node_name, peer, stream_key, _ in request("streams", eye=True, of=all_pairs, within_s=30)["streams"]:
         # A stream key has the local and the remote end, separated by ``>``. Each begins with its port.
         local, remote = (int(end.partition(".")[0]) for end in stream_key.split(">"))
-        if local not in listening[node_name]:
+        if local not in listening[node_name]:  # this node is the client, so ``remote`` is the dialled port
             dialed[peer].add(remote)
     return dialed
 
 
 def _choose_targets(arrived: Collection[Target]) -> list[Target]:
-    """Choose targets of one protocol, preferably TCP, that cover each open port and each address."""
+    """Choose probe targets of one protocol, preferably TCP, that cover each open port and each address.
+
+    ``arrived`` lists the targets that probes have reached. Default UDP probes (``_DATAGRAM``) are ignored.
+    """
     # A target is (protocol, address, port). TCP's protocol number is lower than UDP's.
     protocol = min((target[0] for target in arrived if target[0] != _DATAGRAM), default=None)
     usable = sorted(target for target in arrived if target[0] == protocol)
-    per_port, per_address = ({target[position]: target for target in usable}.values() for position in (2, 1))
-    return list(dict.fromkeys([*per_port, *per_address]))
+    one_per_port = {target[2]: target for target in usable}
+    one_per_address = {target[1]: target for target in usable}
+    return list(dict.fromkeys([*one_per_port.values(), *one_per_address.values()]))

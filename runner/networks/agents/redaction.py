@@ -24,7 +24,8 @@ def parse(line: bytes) -> Any:
     Text is also truncated where the agent marked it. Without secrets or such marks, nothing is changed.
     """
     message = json.loads(line)
-    return _redacted(message, "") if REGISTRY or any(mark in line for mark in _MARKS) else message
+    needs_redaction = bool(REGISTRY) or any(mark in line for mark in _MARKS)
+    return _redacted(message, field="") if needs_redaction else message
 
 
 def _redacted(value: Any, field: str) -> Any:
@@ -39,23 +40,28 @@ def _redacted(value: Any, field: str) -> Any:
         return value
     result: dict[str, Any] = {}
     for key, item in value.items():
-        unique_key = redacted_key = _redact_string(key, field in _REASONS)
+        unique_key = redacted_key = _redact_string(key, is_message=field in _REASONS)
+        # Keys that differed only in the removed text get a number, so that no value is overwritten.
         copies = 1
-        while unique_key in result:  # reasons that differed only in the removed text must keep their requests
+        while unique_key in result:
             copies += 1
             unique_key = f"{redacted_key} ({copies})"
+        # Everything inside a response document is redacted as part of that document.
         result[unique_key] = _redacted(item, field if field in _DOCUMENTS else key)
     return result
 
 
 def _redact_string(text: str, is_message: bool) -> str:
-    """Redact a string. In an unlisted field, text with a space is a message and the rest are identifiers."""
+    """Redact a string as a message if ``is_message`` or if it has a space, and otherwise as an identifier.
+
+    An absolute path is left unchanged, unless ``is_message``.
+    """
     if CUT in text:
         # The agent has marked where to truncate. It sent some more text, so that a secret at the cut is
         # recognized.
         kept, _, rest = text.partition(CUT)
         lookahead, _, rest = rest.partition(END)
-        return REGISTRY.text(kept + lookahead, len(kept)) + _redact_string(rest, True)
+        return REGISTRY.text(kept + lookahead, len(kept)) + _redact_string(rest, is_message=True)
     if text.startswith("/") and not is_message:
         return text
     if is_message or " " in text:

@@ -87,21 +87,26 @@ class Relay:
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
-        """Call ``AgentLink.request``; while disconnected, fail immediately with kind ``away``."""
+        """Send a request of type ``do`` over the current connection, and return its result.
+
+        ``eye`` addresses the agent's monitor process. Raises LinkError; while disconnected, it does so
+        immediately, with the kind ``away``, or ``lost`` if the link is closed for good.
+        """
         with self._lock:
             link, pipe = self._link, self._pipe
         if link is None or pipe is None:
             raise self._disconnected_error()
         sent_at = time.monotonic()
-        if do == "renew":
+        if do == "renew":  # each lease renewal also acknowledges the events received so far
             self._acknowledge(link)
         if do == "hello":
             fields = {**self._greeting, **fields}
         try:
             reply = link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
         except LinkError as error:
+            # If a request timed out (``late``) and no data at all arrived, the pipe is hung, not the agent.
             if error.kind == "late" and link.heard < sent_at:
-                pipe.end()  # no data at all arrived, so the pipe is hung rather than the agent
+                pipe.end()
                 raise self._disconnected_error() from None
             if error.kind == "lost":
                 raise self._disconnected_error() from None
@@ -145,8 +150,10 @@ class Relay:
         link = AgentLink(pipe.read_fd, pipe.write_fd, lambda event: self._handle_event(pipe, event))
         try:
             within_s = max(within_s, pipe.greets_within_s)
+            # The agent replays the events after sequence number ``seen``.
             hello = link.request("hello", seen=self._last_seq, within_s=within_s, **self._greeting)
             link.request("hello", **self._greeting)  # this reply follows all replayed events
+            # ``self.hello`` is the first connection's reply, so it is set only on a reconnect.
             if self.hello and (reason := self._replacement_reason(hello)):
                 raise LinkError(reason, "refused")
         except LinkError as error:

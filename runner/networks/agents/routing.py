@@ -38,6 +38,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         host_fields["changes"] = [_change_for_host(change, host, host_of) for change in fields["changes"]]
         return host_fields
     involves_host = True
+    # A reachability scan (``sweep``) keeps all its nodes. A node is given by its name or its description.
     if fields.get("nodes") is not None and do != "sweep":
         nodes = fields["nodes"]
         host_nodes = [
@@ -52,7 +53,9 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         if field in fields:
             host_fields[field] = [query for query in fields[field] if host_of(query["node"]) == host]
             involves_host = field == "fetch" or bool(host_fields[field])
-    if do in ("load", "seek"):  # all hosts get a workload: a host that sends nothing may still read back
+    # All hosts get a workload (``load``), because a host that sends nothing may still read back. A read-back
+    # request (``seek``) that lists streams goes only to their hosts.
+    if do in ("load", "seek"):
         for field in ("streams", "walks", "reads", "finds"):
             if field in fields:
                 host_fields[field] = [item for item in fields[field] if host_of(item["node"]) == host]
@@ -63,8 +66,11 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         host_fields["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
         involves_host = bool(host_fields["of"])
     # For heartbeats (``watch``) and reachability scans (``sweep``), keep the pairs with an end on this host.
-    for field in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
-        host_fields[field] = [pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))]
+    if do in ("watch", "sweep"):
+        for field in fields.keys() & {"ports", "routes"}:
+            host_fields[field] = [
+                pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))
+            ]
     if "pairs" in fields:
         # A ``measure`` request goes only to the host of each pair's second node.
         ends = (1,) if do == "measure" else (0, 1)
@@ -97,7 +103,8 @@ def with_host_addresses(
 ) -> dict[str, list[str]]:
     """Add to each host's only node the addresses under which NAT makes it appear to other hosts.
 
-    An address does not identify a node if its host has several nodes, or if another host has it too.
+    ``addresses`` maps nodes to their own addresses, and ``hosts`` maps hosts to their NAT addresses. A NAT
+    address is left out if its host has several nodes, or if a node or another host has it too.
     """
     node_counts = Counter(map(host_of, addresses))
     address_counts = Counter(
@@ -127,9 +134,10 @@ def _change_for_host(change: Mapping[str, Any], host: str, host_of: HostOf) -> d
     events = []
     for event in change.get("events", ()):
         event_nodes = event.get("nodes")
-        host_nodes = None if event_nodes is None else [node for node in event_nodes if host_of(node) == host]
-        if host_nodes is None or host_nodes:
-            events.append(dict(event) if host_nodes is None else {**event, "nodes": host_nodes})
+        if event_nodes is None:  # an event without a node list goes to every host
+            events.append(dict(event))
+        elif host_nodes := [node for node in event_nodes if host_of(node) == host]:
+            events.append({**event, "nodes": host_nodes})
     return {
         **change,
         "state": {kind: section for kind, section in state.items() if section},
@@ -145,7 +153,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
     results = list(replies.values())
     if len(results) == 1:
         return results[0]
-    if do == "sockets":
+    if do == "sockets":  # connection tables
         return merge_graphs(results, order)
     merged: dict[str, Any] = {}
     for reply in results:
@@ -160,7 +168,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
                 merged[key] = min(previous, value)
             else:
                 merged[key] = value
-    if do == "sweep":
+    if do == "sweep":  # a reachability scan
         merged["reach"] = merge_reach(
             {host: host_reply["reach"] for host, host_reply in replies.items()}, order, host_of
         )
@@ -170,8 +178,9 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
 def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]:
     """Merge the hosts' connection tables.
 
-    A ``far`` endpoint is ``[local node, remote node, ports, ack_ms, acked]``. It forms a connection with the
-    matching endpoint from the remote node's host; without a match, the connection is half-open.
+    A table's ``far`` lists its endpoints of connections to other hosts, each as ``[local node, remote node,
+    ports, ms since the last ACK, bytes acknowledged]``. An endpoint forms a connection with the matching one
+    from the remote node's host; without a match, the connection is half-open. ``order`` lists all nodes.
     """
     position = {node: i for i, node in enumerate(order)}
     # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node.
@@ -190,11 +199,13 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
         pair = (local, remote) if position.get(local, -1) < position.get(remote, -1) else (remote, local)
         if peer_end is None:
             half_open[pair] = None
-        elif pair[0] == local:
+        elif pair[0] == local:  # both ends list the connection; count it once
             # An edge is [ack_ms, acked]. A connection takes the larger ack_ms of its two ends; a pair takes
             # the smallest of its connections, and the sum of acked.
-            edge = connections.setdefault(pair, [max(ack_ms, peer_end[0]), 0])
-            edge[0], edge[1] = min(edge[0], max(ack_ms, peer_end[0])), edge[1] + acked + peer_end[1]
+            peer_ack_ms, peer_acked = peer_end
+            connection_ack_ms = max(ack_ms, peer_ack_ms)
+            edge = connections.setdefault(pair, [connection_ack_ms, 0])
+            edge[0], edge[1] = min(edge[0], connection_ack_ms), edge[1] + acked + peer_acked
     edges = [[*pair, *edge] for pair, edge in connections.items()]
     half_open_pairs = [list(pair) for pair in half_open if pair not in connections]
     return {
@@ -224,6 +235,7 @@ def _with_inner_ports(
         for node, peer, port, peer_port in endpoints
         if (peer, node, peer_port, port) not in endpoints
     }
+    # (client, server, client's port) → the port that the server sees.
     server_ports = {(peer, node, peer_port): port for node, peer, port, peer_port in unmatched}
     rekeyed = {}
     for (node, peer, port, peer_port), counters in endpoints.items():
@@ -299,7 +311,7 @@ def _with_changes(dropped: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapp
         }
         if carried_over:
             combined[key] = {**carried_over, **(sample.get(key) or {})}
-    if sample.get("sockets") is None:
+    if sample.get("sockets") is None:  # the connection table, too, is sent only when it changes
         combined["sockets"] = dropped.get("sockets")
     return combined
 
@@ -327,6 +339,7 @@ class SampleMerger:
     def take(self, host: str, sample: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Add a host's sample and return the merged samples that are now complete."""
         sample = _with_changes(self._late_changes.pop(host, {}), sample)
+        # Drop a sample that lags far behind the other hosts, but keep its changes for the host's next sample.
         if len(self._hosts) > 1 and sample["at"] < self._latest_at - LATE_S:
             self._late_changes[host] = sample
             return []
@@ -354,6 +367,7 @@ class SampleMerger:
         # ``swept`` is the time up to which reachability is known from heartbeats.
         merged["swept"] = merged["at"] - KNOWN_AFTER_S
         merged["took_s"] = max(host_sample.get("took_s", 0.0) for host_sample in samples.values())
+        # ``unread_s`` is the time since a host's connection table could last be read.
         if unread_times := [
             host_sample["unread_s"] for host_sample in samples.values() if "unread_s" in host_sample
         ]:

@@ -111,7 +111,7 @@ def folders() -> list[Path]:
 
 def describe_record(record: Mapping[str, Any]) -> str:
     """Describe an undo record: the change, its node, and any reason that it was not undone."""
-    kind = str(record.get("what"))
+    kind = str(record.get("what"))  # the kind of change, such as ``table`` for packet filter rules
     text = KINDS.get(kind, kind)
     for key, template in (("node", " of {}"), ("pid", " (process {})"), ("path", " ({})"), ("why", ": {}")):
         if record.get(key) is not None:
@@ -127,7 +127,7 @@ def describe_owner(holder: Mapping[str, Any]) -> str:
 
 
 def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    """Describe the distinct runs that wrote these records."""
+    """Describe the distinct runs that wrote these undo records. A record's ``of`` identifies its run."""
     return tuple(dict.fromkeys(describe_owner(record["of"]) for record in records if record.get("of")))
 
 
@@ -146,11 +146,8 @@ def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         )
         more = f" and {len(counts) - MAX_LISTED} more" if len(counts) > MAX_LISTED else ""
         if owner_records:
-            yield (
-                "healed leftovers of "
-                f"{f'{owner}, which is dead' if owner else 'an earlier run'}: "
-                f"{summary}{more}"
-            )
+            run_text = f"{owner}, which is dead" if owner else "an earlier run"
+            yield f"healed leftovers of {run_text}: {summary}{more}"
 
 
 def run_keeping_down(way: str, what: str) -> str:
@@ -161,7 +158,8 @@ def run_keeping_down(way: str, what: str) -> str:
     ``way`` and ``what`` are the method and the value of the node's selector, such as a unit's name.
     """
     for folder in folders():
-        for record in read_open(str(folder)):
+        for record in read_open(str(folder)):  # the records that have not been undone
+            # A record has the kind of change in ``what``, the selector in ``find``, and its run in ``of``.
             if record["what"] == "down" and record.get("find") == [way, what] and record.get("of"):
                 return describe_owner(record["of"])
     return ""
@@ -182,13 +180,16 @@ def heal_arguments(state: str, within: Path | None) -> list[str]:
 def run_heal_command(
     argv: Sequence[str], folder: Path, sent: bytes = b"", *, failure: str = "could not be healed"
 ) -> HealResult:
-    """Run a local or remote ``heal`` command with ``sent`` on stdin, and return its result."""
+    """Run a local or remote ``heal`` command with ``sent`` on stdin, and return its result.
+
+    If the command fails, the result has one leftover (``left``): "FOLDER FAILURE: cause".
+    """
     try:
         process = subprocess.run(argv, input=sent, capture_output=True, timeout=HEAL_WITHIN_S, check=False)
         return parse_heal_result(process.stdout)
     except (OSError, subprocess.TimeoutExpired) as error:
         return HealResult(left=(f"{folder} {failure}: {error}",))
-    except (ValueError, AttributeError):
+    except (ValueError, AttributeError):  # the command printed no valid result
         last_error_lines = process.stderr.decode(errors="replace").strip().splitlines()[-1:] or [
             f"code {process.returncode}"
         ]
@@ -238,7 +239,8 @@ def _was_used_within(folder: Path, within: Path) -> bool:
 def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
     """Heal and remove a state directory of the ``local`` driver, unless a live agent has locked it."""
     healed = heal(folder) if (folder / RECORDS).exists() else None
-    if healed is None or healed.holder is None:
+    is_locked = healed is not None and healed.holder is not None
+    if not is_locked:
         _remove(folder)
         if healed:
             yield folder, healed
@@ -251,7 +253,8 @@ def _remove(folder: Path) -> None:
         lock = state.lock({"run": "heal", "owner": f"process {os.getpid()}"})
     except (FolderLocked, FolderError, OSError):
         return
-    if set(os.listdir(state.path)) <= FILES and not read_open(state.path):
+    has_only_known_files = set(os.listdir(state.path)) <= FILES
+    if has_only_known_files and not read_open(state.path):
         shutil.rmtree(folder, ignore_errors=True)
     lock.release()
     state.close()

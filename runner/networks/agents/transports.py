@@ -42,32 +42,36 @@ Way = AgentWay
 
 
 def leftovers(way: AgentWay, within_s: float) -> list[str]:
-    """Return what a run left on a host. In drivers written for the first release, ``left`` has no timeout."""
+    """Describe what a run left on the host of the transport ``way``, waiting up to ``within_s`` for healing.
+
+    In drivers written for the first release, the transport's ``left`` method takes no timeout.
+    """
     list_leftovers: Callable[..., list[str]] = way.left
     return list_leftovers(within_s) if inspect.signature(list_leftovers).parameters else list_leftovers()
 
 
 def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
     """Open a pipe through a subprocess, appending its stderr to ``complaints``. Raises OSError."""
-    to_agent, from_agent = os.pipe(), os.pipe()
+    child_stdin, write_fd = os.pipe()
+    read_fd, child_stdout = os.pipe()
     try:
         with complaints.open("ab") as errors:
             child = subprocess.Popen(
                 argv,
-                stdin=to_agent[0],
-                stdout=from_agent[1],
+                stdin=child_stdin,
+                stdout=child_stdout,
                 stderr=errors,
                 start_new_session=True,
                 cwd="/",
             )
     except OSError:
-        for fd in (to_agent[1], from_agent[0]):
+        for fd in (write_fd, read_fd):
             os.close(fd)
         raise
     finally:
-        os.close(to_agent[0])
-        os.close(from_agent[1])
-    return Pipe(from_agent[0], to_agent[1], lambda: _kill_relay(child))
+        os.close(child_stdin)
+        os.close(child_stdout)
+    return Pipe(read_fd, write_fd, lambda: _kill_relay(child))
 
 
 def _kill_relay(child: subprocess.Popen[bytes]) -> None:
@@ -131,8 +135,12 @@ def heal_and_list_leftovers(
 
 
 def local_transport(state: Path, run: str, complaints: Path) -> CommandTransport:
-    """Return the transport to the daemon on this machine."""
+    """Return the transport to the agent daemon on this machine. ``complaints`` collects its stderr."""
     agent, folder = [sys.executable, "-E", "-s", str(state_directories.AGENT)], ["--state", str(state)]
     return CommandTransport(
-        [*agent, "attach", *folder, "--run", run], [*agent, "heal", *folder], state, run, complaints
+        attach=[*agent, "attach", *folder, "--run", run],
+        heal=[*agent, "heal", *folder],
+        state=state,
+        run=run,
+        complaints=complaints,
     )

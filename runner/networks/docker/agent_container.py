@@ -50,14 +50,14 @@ class AgentContainer:
             raise NetworkError(f"cannot start the agent from the image '{image}': {error}") from None
 
     def transport(self, complaints: Path) -> CommandTransport:
-        """Return the transport to the container's daemon."""
+        """Return the transport to the container's agent daemon. ``complaints`` collects its stderr."""
         attach = deployment.attach(self._state, self._run)
         return CommandTransport(
-            self._exec_command(attach),
-            self._exec_command(deployment.heal(self._state)),
-            Path(self._state),
-            self._run,
-            complaints,
+            attach=self._exec_command(attach),
+            heal=self._exec_command(deployment.heal(self._state)),
+            state=Path(self._state),
+            run=self._run,
+            complaints=complaints,
         )
 
     def remove(self) -> None:

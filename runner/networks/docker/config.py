@@ -38,8 +38,9 @@ class Containers(DiscoveredGroup):
     """Each node's log file on this machine. Default: the container's output."""
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
-        """Require exactly one selector and a ``project`` for ``service``; reject annotations."""
-        if len(self.ways()) != 1:
+        """Yield the group's conflicts, within itself and with the ``network`` settings."""
+        selector_keys = self.ways()
+        if len(selector_keys) != 1:
             yield GroupProblem(
                 f"'find' needs exactly one of {', '.join(ContainerFind.model_fields)}", ("find",)
             )

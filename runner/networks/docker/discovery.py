@@ -34,25 +34,32 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
     Missing if a group has no matches or a container cannot be used as a node.
     """
     if enclave := network.place.get("enclave"):
-        return match_groups(kurtosis.services(engine, enclave), network, None)
+        return match_groups(kurtosis.services(engine, enclave), network, project=None)
     project = network.place.get("project")
     all_containers = engine.containers([f"{PROJECT}={project}"] if project else [])
     return match_groups(all_containers, network, project)
 
 
 def match_groups(everyone: Sequence[Container], network: Network, project: str | None) -> Groups:
-    """Assign the containers in ``everyone`` to the network's groups. Raises Held and Missing."""
-    prefix, enclave = project or network.place.get("deployment"), network.place.get("enclave")
+    """Assign the containers in ``everyone`` to the network's groups; return group → node → container.
+
+    ``project`` is their Compose project, if any. Raises Missing if a group has no usable containers, and Held
+    if another run keeps one of them down.
+    """
+    settings = network.place
+    prefix, enclave = project or settings.get("deployment"), settings.get("enclave")
 
     def node_name_of(container: Container) -> str:
         return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
 
     def selects(group: Group, container: Container) -> bool:
-        # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
-        as_written = (
-            replace(container, name=node_name(container.name, project)) if network.deploy else container
-        )
-        as_written = replace(container, name=node_name_of(container)) if enclave else as_written
+        """Return whether a group's selector matches a container, by its real name or as a user writes it."""
+        as_written = container
+        if enclave:  # ``find`` gives the service's name, without the UUID
+            as_written = replace(container, name=node_name_of(container))
+        elif network.deploy:
+            # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
+            as_written = replace(container, name=node_name(container.name, project))
         return matches(container, group.find) or matches(as_written, group.find)
 
     by_group: dict[str, dict[str, Container]] = {}
@@ -69,7 +76,9 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
             )
             raise Missing(_no_match_message(group, scope, candidates), group=group.name)
         # Containers must be running, except in a group whose nodes wait for a ``start`` step.
-        for problem in () if group.waits else _not_running(by_group[group.name]):
+        if group.waits:
+            continue
+        for problem in _not_running(by_group[group.name]):
             _raise_if_kept_down(by_group[group.name].values())
             raise Missing(problem, group=group.name)
     for group_name, problem in (*_duplicate_matches(by_group), *_shared_namespace_errors(network, by_group)):
@@ -177,6 +186,7 @@ def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple
 
     Such a container must declare its ports and must not share the namespace of another node.
     """
+    # ``shares`` is ``host``, ``container:ID``, or empty for a container that owns its network namespace.
     owners = {node.id: node.name for nodes in groups.values() for node in nodes.values() if not node.shares}
     for group in network.groups:
         for container in groups[group.name].values():

@@ -55,7 +55,7 @@ class DockerDriver(FoundDriver):
     @staticmethod
     def installed() -> Capability:
         """Check that the default Docker engine responds; see ``drivers.installed``."""
-        return _check_engine("")
+        return _check_engine(engine="")
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -67,7 +67,7 @@ class DockerDriver(FoundDriver):
         self._on_event = on_event
         audit = ExitAudit(on_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
-        if "deployment" in self.network.place:
+        if "deployment" in self.network.place:  # this run deployed the containers, so any restart counts
             audit.report_deployment_exits(
                 name for name, container in self._containers.items() if container.restarts
             )
@@ -92,12 +92,12 @@ class DockerDriver(FoundDriver):
 
     def log_of(self, name: str) -> Path | None:
         """Return the configured log file, or else the engine's log file for the container."""
-        log = self._complaints.with_name(f"{name}.log")
+        log = self._complaints.with_name(f"{name}.log")  # the symlink in the run directory's ``logs``
         return super().log_of(name) or (log if log.is_symlink() else None)
 
     def _link_log(self, name: str, container: Container) -> None:
         """Symlink the container's log file, if it has one, into the run directory."""
-        log = self._complaints.with_name(f"{name}.log")
+        log = self._complaints.with_name(f"{name}.log")  # beside the agent's log
         path = container.log
         if container.state == "created":  # the engine reports the path only after the first start
             # Derive it from another container's log path, which differs only in the ID.
@@ -130,6 +130,7 @@ class DockerDriver(FoundDriver):
         selectors = [("docker", container.name) for container in containers.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
+        # A container that has only been created has no process by which to tell where it runs.
         if image is None and all(
             _is_local(container) for container in containers.values() if container.state != "created"
         ):
@@ -141,6 +142,7 @@ class DockerDriver(FoundDriver):
             }
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
+        # The agent runs on the engine's host, where it uses the engine's Unix socket or else the default.
         self._agent_docker_command = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
         self._agent_container = AgentContainer(
             self._engine, image, run=self._run, key=state_directories.key_for(selectors)
@@ -172,6 +174,7 @@ class DockerDriver(FoundDriver):
 
         ``containers`` maps each container name to its new ID, or to None if it was removed.
         """
+        # Node → its new selector, or None if it has no container now.
         nodes = {
             self._node_of[name]: container_id and {"container": container_id}
             for name, container_id in containers.items()
@@ -179,7 +182,7 @@ class DockerDriver(FoundDriver):
         try:
             self.link.request("refind", nodes=nodes)
         except LinkError as error:
-            if error.kind == "away":
+            if error.kind == "away":  # temporarily disconnected; the watcher will call again
                 raise ConnectionError from None
             for name in nodes:
                 fields = {
@@ -214,8 +217,8 @@ def _check_engine(engine: str) -> Capability:
     try:
         version = DockerEngine(engine).ask("version", "--format", "{{.Server.Version}}").strip()
     except NetworkError as error:
-        return Capability(name, False, False, str(error), remedy)
-    return Capability(name, True, False, f"Docker engine {version} responds", "")
+        return Capability(name, ok=False, needed=False, detail=str(error), remedy=remedy)
+    return Capability(name, ok=True, needed=False, detail=f"Docker engine {version} responds")
 
 
 def _engine_for(network: Network) -> DockerEngine:

@@ -107,20 +107,19 @@ class DockerEngine:
 
     def inspect(self, ids: Sequence[str]) -> list[Container]:
         """Inspect containers by full ID or name, skipping any that no longer exist. Raises NetworkError."""
+        if not ids:
+            return []
         try:
-            return (
-                [
-                    _parse_container(inspected)
-                    for inspected in json.loads(self.ask("inspect", "--type", "container", *ids))
-                ]
-                if ids
-                else []
-            )
+            output = self.ask("inspect", "--type", "container", *ids)
+            return [_parse_container(inspected) for inspected in json.loads(output)]
         except NetworkError as error:
             if "no such" not in str(error).lower():
                 raise
+            # One missing container fails the whole command, so repeat it with those that still exist.
             existing_ids = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
-            if not all(len(reference) == 64 for reference in ids):  # some are names
+            if not all(
+                len(reference) == 64 for reference in ids
+            ):  # a full ID has 64 digits; others are names
                 existing_ids |= self.ids().keys()
             return self.inspect([reference for reference in ids if reference in existing_ids])
 
@@ -175,7 +174,7 @@ def _parse_container(inspected: Mapping[str, Any]) -> Container:
         is_unhealthy=health.get("Status") == "unhealthy",
         is_health_pending=health.get("Status") == "starting"
         or (health.get("Status") == "healthy" and bool(health.get("FailingStreak"))),
-        passing=bool(inspected["HostConfig"].get("AutoRemove")),
+        passing=bool(inspected["HostConfig"].get("AutoRemove")),  # started with ``--rm``
         mounts=tuple(
             Mount(mount["Source"], mount["Destination"], mount.get("Name", ""), mount["RW"])
             for mount in inspected.get("Mounts") or ()

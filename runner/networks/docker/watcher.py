@@ -42,15 +42,18 @@ class ExitEvents:
             name, action, at_ns = attributes["name"], event["Action"], event["timeNano"]
         except (ValueError, LookupError, TypeError):
             return
+        # The default makes the events of unknown containers count as replays.
         if action not in ("start", "kill", "die") or at_ns <= self._latest_ns.get(name, at_ns):
             return
         self._latest_ns[name] = at_ns
         if action == "die":
             code = str(attributes.get("exitCode", ""))
-            self._exited(
-                name, ContainerExit(int(code) if code.isdecimal() else None, name in self._signalled)
-            )
-        (self._signalled.add if action == "kill" else self._signalled.discard)(name)
+            exit_code = int(code) if code.isdecimal() else None
+            self._exited(name, ContainerExit(exit_code, is_requested=name in self._signalled))
+        if action == "kill":
+            self._signalled.add(name)
+        else:
+            self._signalled.discard(name)
 
 
 class ContainerWatcher:
@@ -99,14 +102,16 @@ class ContainerWatcher:
         """
         needs_check, partial_line = True, b""
         while True:
-            ready, _, _ = select.select(
-                [self._stop_read_fd, events_fd], [], [], RETRY_INTERVAL_S if needs_check else None
-            )
+            # Until a check has succeeded, wake up to retry it even if no event arrives.
+            timeout_s = RETRY_INTERVAL_S if needs_check else None
+            ready, _, _ = select.select([self._stop_read_fd, events_fd], [], [], timeout_s)
             if self._stop_read_fd in ready:
                 return False
             if events_fd in ready:
                 if not (output := os.read(events_fd, 1 << 16)):
-                    return not select.select([self._stop_read_fd], [], [], RETRY_INTERVAL_S)[0]
+                    # The stream has ended. Pause before it is reopened, unless ``end`` is called meanwhile.
+                    stop_requested, _, _ = select.select([self._stop_read_fd], [], [], RETRY_INTERVAL_S)
+                    return not stop_requested
                 *lines, partial_line = (partial_line + output).split(b"\n")
                 for line in lines:
                     self._exits.read(line)

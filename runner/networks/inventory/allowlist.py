@@ -42,7 +42,7 @@ class Machine:
 
 def to_host_name(text: str) -> str:
     """Convert arbitrary text to a host name: ``My node 1`` becomes ``My-node-1``."""
-    return re.sub(r"[^A-Za-z0-9_.:%@\[\]-]+", "-", text.replace('"', "")).strip("-@")[:253]
+    return re.sub(r"[^A-Za-z0-9_.:%@\[\]-]+", "-", text.replace('"', "")).strip("-@")[:253]  # DNS limit
 
 
 def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
@@ -62,9 +62,13 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
     for pattern in patterns:
         matches = matcher([pattern]).fullmatch
         # Default names count only as a fallback, so they never widen a pattern that matches already.
-        matching = {index for index, machine in enumerate(machines) if matches(machine.name)} or {
-            index for index, machine in enumerate(machines) if matches(machine.default_name or machine.name)
-        }
+        matching = {index for index, machine in enumerate(machines) if matches(machine.name)}
+        if not matching:
+            matching = {
+                index
+                for index, machine in enumerate(machines)
+                if matches(machine.default_name or machine.name)
+            }
         if not matching:
             raise InventoryError(
                 f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
@@ -110,7 +114,7 @@ def list_names(machines: Sequence[Machine]) -> str:
 
 
 def report_lines(where: str, machines: Sequence[Machine], hosts: Sequence[Host]) -> Iterator[str]:
-    """Yield report lines that list the allowed and the excluded machines."""
+    """Yield report lines on the ``machines`` of the source ``where``: the allowed ``hosts``, and the rest."""
     yield f"{where}: {len(hosts)} of {len(machines)} machines are allowed as targets"
     for host in hosts[:MAX_LISTED]:
         yield f"  {host.name}  {host.address}  {host.source}"

@@ -40,7 +40,11 @@ def read(text: str) -> list[Host]:
 
 
 def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
-    """Return all hosts, and the reason for each host whose settings are unusable. Raises InventoryError."""
+    """Parse an inventory; return all hosts, and the reason for each host whose settings are unusable.
+
+    ``files`` provides ``group_vars`` and ``host_vars``. Raises InventoryError; for a script or a plugin
+    configuration, UnsafeInventory.
+    """
     inventory = _Inventory()
     if text.startswith("#!"):
         raise UnsafeInventory(_DYNAMIC)
@@ -52,7 +56,7 @@ def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
         raise InventoryError("the file defines no groups: write all: {hosts: {chain-1: {}}}")
     if isinstance(data.get("plugin"), str):
         raise UnsafeInventory(_DYNAMIC)
-    if "_meta" in data:
+    if "_meta" in data:  # the output of ``ansible-inventory --list``
         data, files = _from_listing(data), VariableFiles(None)  # Ansible has applied the variable files
     for name, group in data.items():
         _read_yaml(str(name), group, inventory)
@@ -63,6 +67,7 @@ def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
     """Convert the output of ``ansible-inventory --list`` to the YAML format."""
 
     def unwrap(value: Any) -> Any:
+        """Remove the wrapper with which Ansible marks a string that must not be treated as a template."""
         return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
     try:
@@ -76,7 +81,7 @@ def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
                 "children": dict.fromkeys(map(unwrap, group.get("children", ()))),
                 "vars": group.get("vars"),
             }
-            for name, group in sorted(data.items(), key=lambda item: item[0] != ALL)
+            for name, group in sorted(data.items(), key=lambda item: item[0] != ALL)  # ``all`` first
             if name != "_meta"
         }
     except (AttributeError, KeyError, TypeError):
@@ -84,7 +89,10 @@ def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_ini(text: str) -> bool:
-    """Detect the format from the first significant line: YAML starts with ``group:``."""
+    """Return whether an inventory is INI, judging by its first line that is neither empty nor a comment.
+
+    YAML and JSON begin with ``group:``, a document marker, a directive or a brace.
+    """
     lines = (line.strip() for line in text.splitlines())
     first = next((line for line in lines if line and line[0] not in "#;"), "")
     return not (first.startswith(("---", "{", "%")) or re.fullmatch(r"[^\s\[=]+:(?:\s.*)?", first))
@@ -98,7 +106,7 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         if not line or line[0] in "#;":
             continue
         if line.startswith("["):
-            section = _SECTION.fullmatch(line)
+            section = _SECTION.fullmatch(line)  # [NAME] or [NAME:KIND]
             if section is None or section[2] not in (None, "hosts", "children", "vars"):
                 # A host pattern may begin with a bracket too, as a range or an IPv6 address.
                 if _RANGE.fullmatch(line) or not (_RANGE.match(line) or _WITH_PORT.match(line)):
@@ -113,6 +121,7 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         group = inventory.groups[group_name]
         if section_kind == "vars":
             key, _, value = line.partition("=")
+            # A comment is dropped only after a quoted string or an integer, as Ansible does.
             literal = _LITERAL.fullmatch(value.strip())
             group.variables[key.strip()] = (literal[1] if literal else value.strip()).strip("'\"")
             continue
@@ -123,7 +132,7 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         if section_kind == "children":
             group.children.append(member)
             continue
-        host_variables = dict(assignment.partition("=")[::2] for assignment in assignments)
+        host_variables = dict(assignment.partition("=")[::2] for assignment in assignments)  # (key, value)
         inventory.add_hosts(group, member, host_variables)
 
 
@@ -139,8 +148,9 @@ def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
             raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
     group.variables.update(raw.get("vars") or {})
     for key in raw:  # in file order, because a host's later variables override its earlier ones
-        # Only ``hosts`` and ``children`` have members; other keys are skipped.
-        for member, definition in (raw[key] or {}).items() if key in ("hosts", "children") else ():
+        if key not in ("hosts", "children"):
+            continue
+        for member, definition in (raw[key] or {}).items():
             if key == "children":
                 group.children.append(str(member))
                 _read_yaml(str(member), definition, inventory)
@@ -164,9 +174,10 @@ class _Inventory:
         """Add the hosts of a pattern. A port in the pattern counts only where a host first appears."""
         port = {}
         if len(pattern) <= _MAX_PATTERN and (match := _WITH_PORT.fullmatch(pattern)):
+            # Group 2 is the port of ``[IPV6]:PORT``, and group 4 that of ``NAME:PORT``.
             pattern, port = match["ipv6"] or match["name"], {"ansible_port": match[2] or match[4]}
         for host in self._expand(pattern):
-            if host.count(":") == 1:
+            if host.count(":") == 1:  # a valid port was removed above, and an IPv6 address has more colons
                 raise InventoryError(f"host '{host}': '{host.partition(':')[2]}' is not a valid port")
             group.hosts.append(host)
             self.host_variables.setdefault(host, dict(port)).update(variables)
@@ -188,6 +199,7 @@ class _Inventory:
                 raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
                 )
+        # An empty range makes the product zero, but the other ranges were expanded and still count.
         self._entries += max(count, *map(len, parts), 1)
         if self._entries > MAX_ENTRIES:
             raise UnsafeInventory(f"its groups exceed the limit of {MAX_ENTRIES:,} entries at '{pattern}'")
@@ -198,7 +210,7 @@ def _expand_range(match: re.Match[str]) -> Iterable[str]:
     """Expand a range such as ``[01:20]``, ``[1:9:2]`` or ``[a:f]``. Raises InventoryError."""
     first, last, step = match[1] or "0", match[2], int(match[3] or 1)
     if step and first.isdecimal() and last.isdecimal():
-        width = len(first) if first.startswith("0") else 0
+        width = len(first) if first.startswith("0") else 0  # a leading zero asks for padding
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))
     if step and len(first) == len(last) == 1:
         return map(chr, range(ord(first), ord(last) + 1, step))

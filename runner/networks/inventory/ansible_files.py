@@ -65,14 +65,18 @@ class VariableFiles:
         """The files that were skipped because they are encrypted."""
 
     def variables(self, kind: str, name: str) -> dict[str, Any]:
-        """Return the ``group_vars`` or ``host_vars`` of a name. Raises InventoryError."""
+        """Return the variables of a group or host. ``kind`` is ``group_vars`` or ``host_vars``.
+
+        They come from the first file or folder with that name and a known suffix. Raises InventoryError.
+        """
+        # A name must not lead out of the folder.
         if self._folder is None or "/" in name or name in (".", ".."):
             return {}
         if (kind, name) not in self._cache:
             candidates = (self._folder / kind / f"{name}{suffix}" for suffix in _SUFFIXES)
             try:
                 first = next((path for path in candidates if path.exists()), None)
-                files = _files(first, set()) if first else ()
+                files = _files(first, visited=set()) if first else ()
                 self._cache[kind, name] = {
                     key: value for file in files for key, value in self._read(file).items()
                 }
@@ -93,12 +97,18 @@ class VariableFiles:
 
 
 def _files(path: Path, visited: set[Path]) -> Iterator[Path]:
-    """Yield a file, or the variable files below a folder in order of increasing precedence."""
+    """Yield a file, or the variable files below a folder in order of increasing precedence.
+
+    ``visited`` collects the folders, to stop at symlink loops.
+    """
     if path.is_file():
         yield path
     elif path.is_dir() and path.resolve() not in visited:
         visited.add(path.resolve())
         for entry in sorted(path.iterdir()):
             hidden = entry.name.startswith(".") or entry.name.endswith("~")
-            if not hidden and entry.suffix in (("",) if entry.is_dir() else _SUFFIXES):
+            if hidden:
+                continue
+            allowed_suffixes = ("",) if entry.is_dir() else _SUFFIXES
+            if entry.suffix in allowed_suffixes:
                 yield from _files(entry, visited)

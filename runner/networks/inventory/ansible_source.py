@@ -79,6 +79,7 @@ def _resolve_with_ansible(path: Path) -> LoadedInventory | None:
     if (program := shutil.which(PROGRAM)) is None:
         return None
     environment = os.environ | _ENVIRONMENT
+    # Make these paths absolute, because the program runs in another working directory.
     for name in ("ANSIBLE_CONFIG", "ANSIBLE_VAULT_PASSWORD_FILE"):
         if environment.get(name):
             environment[name] = os.path.abspath(os.path.expanduser(environment[name]))

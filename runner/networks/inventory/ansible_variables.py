@@ -38,7 +38,10 @@ class Group:
 def resolve_hosts(
     groups: Mapping[str, Group], host_variables: Mapping[str, Mapping[str, Any]], files: VariableFiles
 ) -> tuple[list[Host], dict[str, str]]:
-    """Return all hosts, and the reason for each host whose settings are unusable. Raises InventoryError."""
+    """Resolve each host's connection settings with Ansible's variable precedence. Raises InventoryError.
+
+    Return all hosts, and the reason for each host whose settings are unusable. Such a host gets no settings.
+    """
     parents: dict[str, list[str]] = {name: [] for name in groups}
     memberships: dict[str, list[str]] = defaultdict(list)
     for name, group in groups.items():
@@ -67,7 +70,7 @@ def resolve_hosts(
         try:
             hosts.append(_resolve_host(name, layers, host_groups))
         except InventoryError as error:
-            hosts.append(_resolve_host(name, [], host_groups))
+            hosts.append(_resolve_host(name, layers=[], groups=host_groups))
             unusable[name] = str(error)
     return hosts, unusable
 
@@ -91,7 +94,7 @@ def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dic
 def _with_ancestors(direct: list[str], parents: Mapping[str, list[str]]) -> list[str]:
     """Return these groups and all their ancestors, nearest first."""
     groups, seen = list(direct), set(direct)
-    for group in groups:
+    for group in groups:  # breadth-first: the list grows during the loop
         groups += [parent for parent in dict.fromkeys(parents[group]) if parent not in seen]
         seen.update(parents[group])
     return groups
@@ -101,6 +104,8 @@ def _resolve_host(name: str, layers: list[Mapping[str, Any]], groups: list[str])
     """Build a host from layers of variables, of which later ones take precedence. Raises InventoryError."""
     fields: dict[str, Any] = {"name": name, "groups": groups}
     for key, variables in VARIABLES.items():
+        # A field has several variable names. Take each one's value from the last layer that sets it, and
+        # use the first that is not empty.
         values = (
             next((layer[variable] for layer in reversed(layers) if variable in layer), None)
             for variable in variables

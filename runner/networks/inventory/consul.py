@@ -48,6 +48,7 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
     Raises InventoryError.
     """
     entries_by_node: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    # An empty name stands for the Consul agent's own datacenter.
     datacenters = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
     incomplete = False
     for datacenter in datacenters:
@@ -55,9 +56,8 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
         incomplete |= hidden
         for entry in entries:
             node = entry["Node"]
-            entries_by_node.setdefault(
-                (str(node.get("Datacenter") or datacenter), str(node["Node"])), []
-            ).append(entry)
+            datacenter_and_name = (str(node.get("Datacenter") or datacenter), str(node["Node"]))
+            entries_by_node.setdefault(datacenter_and_name, []).append(entry)
     description = f"service {wanted.service} of Consul at {wanted.address}"
     if incomplete:
         description += " (incomplete: ACLs hide some instances; the token needs node:read for all of them)"
@@ -84,7 +84,7 @@ def _entries(spec: ConsulService, datacenter: str, token: str) -> tuple[list[Map
         for entry in entries
     ):
         raise InventoryError("the server does not look like Consul: its response is not a list of nodes")
-    if spec.health == "warning":
+    if spec.health == "warning":  # the request filters only for ``passing``
         entries = [entry for entry in entries if _health([entry]) != "critical"]
     if not entries:
         raise InventoryError(_no_match_message(spec, datacenter, token, hidden=hidden))
@@ -128,6 +128,7 @@ def _machine(
         address = (node_fields.get("TaggedAddresses") or {}).get(source.tagged_address)
     services = [entry.get("Service") or {} for entry in entries]
     labels: dict[str, str] = {}
+    # The node's metadata takes precedence over the instances', and earlier instances over later ones.
     for meta in (*(service.get("Meta") for service in reversed(services)), node_fields.get("Meta")):
         labels.update({str(key): str(value) for key, value in (meta or {}).items()})
     if source.zone and source.zone not in labels:
@@ -174,7 +175,7 @@ def _tls_context() -> ssl.SSLContext:
     ca_file, ca_folder, certificate, key = (
         os.environ.get(f"CONSUL_{name}") or None for name in ("CACERT", "CAPATH", "CLIENT_CERT", "CLIENT_KEY")
     )
-    variables = "CONSUL_CACERT or CONSUL_CAPATH"
+    variables = "CONSUL_CACERT or CONSUL_CAPATH"  # the ones to blame if the next step fails
     try:
         context = ssl.create_default_context(cafile=ca_file, capath=ca_folder)
         variables = "CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
@@ -200,7 +201,9 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
             with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as response:
                 return json.loads(input_files.read_stream(response)), response.headers.get(FILTERED) == "true"
         except urllib.error.HTTPError as error:
-            detail = " ".join(REGISTRY.text(error.read(2000).decode(errors="replace"), 1000).split())
+            # Read more than is shown, so that a secret at the cut is still recognized and redacted.
+            error_body = error.read(2000).decode(errors="replace")
+            detail = " ".join(REGISTRY.text(error_body, limit=1000).split())
             if delay_s is not None and (error.code in (429, 503) or "No cluster leader" in detail):
                 time.sleep(delay_s)
                 continue

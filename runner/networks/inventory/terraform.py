@@ -78,6 +78,7 @@ def _machines(resources: Sequence[_Resource], spec: TerraformState) -> list[Mach
             message = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
             raise InventoryError(f"{message}: set 'resources' and 'address' to select the machines")
     else:
+        # A pattern may match a resource's address, or that address without its instance key (``of``).
         for pattern in spec.resources:
             regex = matcher([pattern])
             if not any(
@@ -101,6 +102,7 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
 
     The instance's own ``public_ip`` may be stale, and AWS may have reassigned it.
     """
+    # Elastic IP → the ID of the instance that it is attached to.
     attached = {
         address: resource.values[attribute]
         for kind, attribute in _ELASTIC_ADDRESSES.items()
@@ -111,6 +113,7 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
     by_instance = {instance: address for address, instance in attached.items()}
     for resource in selected:
         instance = str(resource.values.get("spot_instance_id") or resource.values.get("id"))
+        # Keep a ``public_ip`` that is already one of the instance's Elastic IPs.
         if instance in by_instance and attached.get(resource.values.get("public_ip", "")) != instance:
             yield replace(resource, values={**resource.values, "public_ip": by_instance[instance]})
         else:
@@ -129,6 +132,7 @@ def _root(text: bytes) -> Mapping[str, Any]:
         data = json.loads(text)
     except (ValueError, RecursionError):
         data = None
+    # The output of ``show -json`` has ``format_version``; a raw state file has ``lineage`` instead.
     if not isinstance(data, dict) or ("format_version" not in data and "lineage" not in data):
         raise InventoryError("the file is not the output of 'terraform show -json' or 'tofu show -json'")
     if "format_version" not in data:
@@ -167,7 +171,7 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
             )
             yield _Resource(
                 address=str(instance.get("address")),
-                of=".".join(part for part in parts if part),
+                of=".".join(part for part in parts if part),  # the address without an instance key
                 module=module_address,
                 kind=str(instance.get("type")),
                 managed=managed,
@@ -190,6 +194,7 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
     if source.name and not name:
         raise InventoryError(f"{resource.address} has no attribute '{source.name}' to read its name from")
     addresses = (_bare_address(text) for path in address_paths for text in _strings_at(resource.values, path))
+    # An attribute that the user chose is trusted, even if its address is not routable.
     usable = (text for text in addresses if source.address or _is_routable(text))
     sensitive_keys = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
     labels_key = type_schema.get("labels", "")
@@ -210,6 +215,7 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         name=name or to_host_name(resource.address),
         source=resource.address,
         address=next(usable, ""),
+        # The explanation to show if the address is empty.
         lacks=f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute",
         user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
         zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
@@ -228,7 +234,10 @@ def _name(resource: _Resource, attributes: Sequence[str]) -> str:
 
 
 def _strings_at(value: Any, path: str) -> Sequence[str]:
-    """Return non-empty strings at a path such as ``network_interface.0.addresses``."""
+    """Return the non-empty scalars, as strings, at a path such as ``network_interface.0.addresses``.
+
+    A number in the path indexes a list. Without one, the path applies to every item of the list.
+    """
     if isinstance(value, list):
         first, _, rest = path.partition(".")
         if first.isdecimal():
@@ -246,8 +255,11 @@ def _strings_at(value: Any, path: str) -> Sequence[str]:
 
 def _is_sensitive(marks: Any) -> bool:
     """Return whether any part of a value is sensitive; ``marks`` mirrors the value's structure."""
-    children = marks.values() if isinstance(marks, dict) else marks if isinstance(marks, list) else ()
-    return marks is True or any(map(_is_sensitive, children))
+    if isinstance(marks, dict):
+        return any(map(_is_sensitive, marks.values()))
+    if isinstance(marks, list):
+        return any(map(_is_sensitive, marks))
+    return marks is True
 
 
 def _bare_address(text: str) -> str:

@@ -43,12 +43,12 @@ _FATAL_REASONS = ("ErrImageNeverPull", "InvalidImageName", "ImagePullBackOff", "
 
 
 def agent_namespace(place: Mapping[str, Any]) -> str:
-    """Return the namespace for the agent pods."""
+    """Return the namespace for the agent pods, given the driver settings in ``place``."""
     return str(place.get("agent", {}).get("namespace", NAMESPACE))
 
 
 def image_of(place: Mapping[str, Any]) -> str:
-    """Return the agent image, which can be any image with Python."""
+    """Return the agent's image, given the driver settings in ``place``. Any image with Python works."""
     return str(place.get("agent", {}).get("image", IMAGE))
 
 
@@ -100,7 +100,7 @@ class AgentPods:
     def dry_run(self) -> None:
         """Check with a server-side dry run that agents can be created. Raises NetworkError."""
         try:
-            self._cluster.create(JOBS, self._job_manifest("any"), self.namespace, dry=True)
+            self._cluster.create(JOBS, self._job_manifest(host="any"), self.namespace, dry=True)
         except ApiError as error:
             if error.status != 404:
                 raise
@@ -126,12 +126,11 @@ class AgentPods:
 
         Upload the current code to them and return their hosts. Raises NetworkError.
         """
-        for item in self._cluster.list(PODS, self.namespace, f"{APP}={AGENT}")[0]:
+        agent_pods, _ = self._cluster.list(PODS, self.namespace, f"{APP}={AGENT}")
+        for item in agent_pods:
             spec, meta = item["spec"], item["metadata"]
-            if (
-                self._state in spec["containers"][0].get("command", ())
-                and item["status"]["phase"] == "Running"
-            ):
+            uses_same_state_directory = self._state in spec["containers"][0].get("command", ())
+            if uses_same_state_directory and item["status"]["phase"] == "Running":
                 self._pods[spec["nodeName"]] = meta["name"]
                 self._jobs[spec["nodeName"]] = meta["ownerReferences"][0]["name"]
         for host in self._pods:
@@ -139,7 +138,11 @@ class AgentPods:
         return sorted(self._pods)
 
     def connect(self, host: str) -> Pipe:
-        """Connect to the host's daemon, starting it if needed. Raises OSError."""
+        """Connect to the host's agent daemon through an exec stream, starting the daemon if needed.
+
+        Raises HostLost if the cluster cannot reach the host either, and otherwise OSError. Their errno is 0,
+        because only the text (``strerror``) is used.
+        """
         open_pipe = self._unused_pipes.pop(host, None)
         if open_pipe is not None:
             return open_pipe
@@ -155,9 +158,8 @@ class AgentPods:
             raise ConnectionError(0, str(error)) from None
         except NetworkError as error:
             raise ConnectionError(0, str(error)) from None
-        return ExecStream(
-            sock, os.open(self._stderr_file, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
-        ).pipe
+        stderr_fd = os.open(self._stderr_file, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+        return ExecStream(sock, stderr_fd).pipe
 
     def heal(self, host: str) -> state_directories.HealResult:
         """Apply a host's undo records unless its daemon is alive. Raises NetworkError."""
@@ -252,8 +254,9 @@ class AgentPods:
                     self._pods[host] = scheduled[host]["metadata"]["name"]
             waiting -= self._pods.keys()
             took_s = time.monotonic() - began
-            if waiting - scheduled.keys() and took_s > MADE_WITHIN_S:
-                host = min(waiting - scheduled.keys())
+            hosts_without_pod = waiting - scheduled.keys()
+            if hosts_without_pod and took_s > MADE_WITHIN_S:
+                host = min(hosts_without_pod)
                 raise NetworkError(
                     f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
                     f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"

@@ -158,7 +158,9 @@ class Cluster:
             "timeoutSeconds": str(int(within_s)),
             **({"labelSelector": labels} if labels else {}),
         }
-        response = self._send("watch", kind, namespace, "", query, None, within_s + CONNECT_WITHIN_S)
+        response = self._send(
+            "watch", kind, namespace, name="", query=query, body=None, within_s=within_s + CONNECT_WITHIN_S
+        )
         try:
             yield from self._read_watch_events(response, kind, namespace)
         finally:
@@ -176,14 +178,23 @@ class Cluster:
                     change = json.loads(line)
                     if change["type"] == "ERROR":
                         code = int(change["object"].get("code", 0))
-                        raise self._api_error("watch", kind, namespace, "", code, line)
+                        raise self._api_error("watch", kind, namespace, name="", status=code, body=line)
                     yield change
         except urllib3.exceptions.HTTPError as error:
             raise Unreachable(f"the API watch on {kind.plural} was interrupted: {error}") from None
 
     def about(self) -> tuple[str, datetime]:
         """Return the API server's version and time (1 s resolution), a clock all clients share."""
-        response = self._send("get", Kind("version"), "", "", {}, None, READ_TIMEOUT_S, path="/version")
+        response = self._send(
+            "get",
+            Kind("version"),
+            namespace="",
+            name="",
+            query={},
+            body=None,
+            within_s=READ_TIMEOUT_S,
+            path="/version",
+        )
         info = json.loads(response.data)
         return str(info.get("gitVersion")), parsedate_to_datetime(response.headers["Date"])
 
@@ -199,14 +210,17 @@ class Cluster:
         query |= {"tailLines": str(lines)} if lines else {}
         path = f"{PODS.base}/namespaces/{quote(namespace)}/pods/{quote(pod)}/log"
         try:
-            yield from self._send("get", LOGS, namespace, pod, query, None, READ_TIMEOUT_S, path).stream()
+            response = self._send(
+                "get", LOGS, namespace, pod, query, body=None, within_s=READ_TIMEOUT_S, path=path
+            )
+            yield from response.stream()
         except urllib3.exceptions.HTTPError as error:
             raise self._unreachable_error(error) from None
 
     def execute(self, namespace: str, pod: str, argv: Sequence[str], container: str = "") -> socket.socket:
-        """Run a command in a pod; the socket speaks the websocket protocol, channels 0 to 3.
+        """Start a command in a pod, and return the socket of its exec WebSocket.
 
-        Raises ApiError and Unreachable.
+        Channels 0 to 3 carry stdin, stdout, stderr and the exit status. Raises ApiError and Unreachable.
         """
         from kubernetes.stream.ws_client import create_websocket
         from websocket import WebSocketBadStatusException, WebSocketException
@@ -267,12 +281,16 @@ class Cluster:
         within_s: float,
         path: str = "",
     ) -> Any:
-        """Send a request, retrying per ``Backoff``, and return the successful response unread."""
+        """Send an API request, retrying per ``Backoff``, and return the successful response unread.
+
+        ``verb`` is the RBAC verb. Without a ``path``, the object's standard path is used. Raises ApiError and
+        Unreachable.
+        """
         if not path:
             scope = f"/namespaces/{quote(namespace)}" if namespace and kind != NAMESPACES else ""
             path = f"{kind.base}{scope}/{kind.plural}" + (f"/{quote(name)}" if name else "")
         url = self._config.host + path + (f"?{urlencode(query)}" if query else "")
-        backoff = Backoff(reads=verb not in _METHODS)
+        backoff = Backoff(reads=verb not in _METHODS)  # ``_METHODS`` lists only the verbs that write
         while True:
             response = self._request(_METHODS.get(verb, "GET"), url, body, within_s)
             if response.status < 400:
@@ -297,7 +315,13 @@ class Cluster:
                 body=None if body is None else json.dumps(body, default=str),
                 timeout=urllib3.Timeout(connect=CONNECT_WITHIN_S, read=within_s),
                 retries=urllib3.Retry(
-                    2, connect=1, read=0, redirect=0, status=0, other=0, respect_retry_after_header=False
+                    total=2,
+                    connect=1,
+                    read=0,
+                    redirect=0,
+                    status=0,
+                    other=0,
+                    respect_retry_after_header=False,
                 ),
                 preload_content=False,
             )
@@ -344,6 +368,7 @@ class Cluster:
         reason: Any = error
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason
+        # Prefer the OS's own text, then the last part of the message, then the exception's type.
         is_plain = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
         detail = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
         return Unreachable(

@@ -64,6 +64,7 @@ class ChaosMesh:
     ) -> None:
         self._cluster, self._namespace, self._pod_of = cluster, namespace, pod_of
         self._label = label_of(run)
+        # Each resource expires on its own after this time, in case the runner dies.
         self._duration = f"{LONGEST_S if lasts_s is None else lasts_s + SPARE_S:.0f}s"
         self._created: dict[str, str] = {}
         """Serialized spec → the name of the resource created for it."""
@@ -109,8 +110,8 @@ class ChaosMesh:
             done, problems = self._reconcile(change["state"])
             fields = {
                 "key": change["key"],
-                "asked": change["at"],
-                "at": at,
+                "asked": change["at"],  # the scheduled time
+                "at": at,  # the actual start
                 "done": done,
                 "problems": problems,
             }
@@ -130,7 +131,11 @@ class ChaosMesh:
         return self._ended or (bool(self._scheduled) and self._scheduled[0]["at"] <= time.monotonic())
 
     def _reconcile(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
-        """Reconcile the resources with ``state``; return the completion time and any problems."""
+        """Create and delete NetworkChaos resources to match the desired fault ``state``.
+
+        New resources are injected before obsolete ones are deleted. Return the completion time and any
+        problems.
+        """
         desired = {
             json.dumps(spec, sort_keys=True): spec
             for spec in chaos_mesh_specs.specs(state, self._pod_selector)
@@ -155,7 +160,9 @@ class ChaosMesh:
             }
         except NetworkError as error:
             return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
-        return time.monotonic() if obsolete else done_at, problems
+        if obsolete:  # the change also had to wait for their deletion
+            done_at = time.monotonic()
+        return done_at, problems
 
     def _pod_selector(self, nodes: Collection[str]) -> Json:
         return {"pods": {self._namespace: [self._pod_of(node) for node in nodes]}}
@@ -174,7 +181,10 @@ class ChaosMesh:
         return name
 
     def _wait_for_injection(self, names: Collection[str]) -> list[str]:
-        """Wait for injection, a timeout or the next change; describe resources not yet injected."""
+        """Wait until Chaos Mesh has injected these resources, and then return an empty list.
+
+        On a timeout, or if the next change is due first, return a message that names the pending resources.
+        """
         started_at, resources = time.monotonic(), {}
         while names:
             with contextlib.suppress(Unreachable):
@@ -186,12 +196,8 @@ class ChaosMesh:
             if not pending:
                 break
             if took_s > INJECTION_TIMEOUT_S or self._is_due():
-                last_error = next(
-                    filter(
-                        None, (chaos_mesh_specs.last_failure(resources.get(name, {})) for name in pending)
-                    ),
-                    "",
-                )
+                errors = (chaos_mesh_specs.last_failure(resources.get(name, {})) for name in pending)
+                last_error = next(filter(None, errors), "")
                 hint = (
                     f"its last error: {last_error}"
                     if last_error
@@ -281,7 +287,8 @@ class MeshFleet(Fleet):
                 self._first_confirmations[event["key"]] = event
                 return
         # Only the agents' event has ``hosts``, so it sorts last.
-        self._forward_event(_merge_began(*sorted((event, other), key=lambda began: "hosts" in began)))
+        mesh_event, agents_event = sorted((event, other), key=lambda began: "hosts" in began)
+        self._forward_event(_merge_began(mesh_event, agents_event))
 
 
 def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
@@ -290,6 +297,7 @@ def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
 
 def _merge_began(mesh: Event, agents: Event) -> Event:
     """Merge the confirmations from Chaos Mesh and the agents that a fault change was applied."""
+    # Chaos Mesh is listed like one more host. Its own clock, which ``raw`` refers to, is the runner's.
     times = {"at": mesh["at"], "done": mesh["done"], "raw": mesh["at"]}
     return {
         **agents,

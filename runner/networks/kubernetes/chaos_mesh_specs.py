@@ -32,7 +32,8 @@ def unsupported_parts(network: Network, condition: OnLinks) -> Iterator[str]:
     """Yield an error for each unsupported part of a condition, if the network uses Chaos Mesh."""
     if network.place.get("mechanism") == NAME and isinstance(condition, LinkCondition):
         fields = condition.describe()
-        for name in (name for key, name in UNSUPPORTED.items() if fields.get(key)):
+        unsupported_keys = [scenario_key for key, scenario_key in UNSUPPORTED.items() if fields.get(key)]
+        for name in unsupported_keys:
             yield (
                 f"'{name}' is not supported with Chaos Mesh: remove it, or remove "
                 "'mechanism' from the network"
@@ -47,6 +48,7 @@ def specs(state: Mapping[str, Any], selected: Callable[[Collection[str]], Json])
     result = []
     for direction, sources, targets in _cuts(state.get("cuts") or {"blocks": [], "cut": []}):
         result.append(_endpoints(selected, sources, targets, direction) | {"action": "partition"})
+    # ``blocks`` are lists of nodes. A ``shaped`` entry gives the link condition from one block to another.
     links = state.get("links") or {"blocks": [], "shaped": []}
     for source_block, target_block, condition in links["shaped"]:
         ends = _endpoints(selected, links["blocks"][source_block], links["blocks"][target_block], "to")
@@ -61,6 +63,7 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
     """
     blocks, cut = cuts["blocks"], {(i, j) for i, j in cuts["cut"]}
     for i, block in enumerate(blocks):
+        # A symmetric cut is listed only under the lower of its two blocks.
         both_ways = [peer for j in range(i + 1, len(blocks)) if {(i, j), (j, i)} <= cut for peer in blocks[j]]
         one_way = [
             peer
@@ -72,7 +75,9 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
             yield "both", block, both_ways
         if one_way:
             yield "to", block, one_way
-        if (i, i) in cut:  # one spec per node: a node among its own targets could not reach itself
+        # The block's nodes are cut from each other. Each node gets its own spec against the later nodes,
+        # because a node among its own targets could not reach itself.
+        if (i, i) in cut:
             for next_index, node in enumerate(block[:-1], 1):
                 yield "both", [node], block[next_index:]
 
@@ -90,6 +95,7 @@ def _endpoints(
 
 def _netem(condition: Mapping[str, float]) -> Json:
     """Convert a link condition to NetworkChaos fields: probabilities in percent, times in microseconds."""
+    # Chaos Mesh repeats the effect's name: ``loss: {loss: "5"}``.
     netem: Json = {
         effect: {effect: f"{100 * condition[effect]:.6g}"}
         for effect in _PROBABILITIES

@@ -70,8 +70,8 @@ class Pods(DiscoveredGroup):
     """Selector for the pods: by ``labels``, ``statefulset``, ``deployment``, ``daemonset`` or ``pod``."""
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
-        """Require a pod selector and at most one workload; reject log readiness checks."""
-        keys = self.ways()
+        """Yield the group's problems: no pod selector, several workloads, or a log readiness check."""
+        keys = self.ways()  # the keys of ``find`` that are set
         if not set(keys) - {"container"}:
             selectors = [key for key in PodFind.model_fields if key != "container"]
             yield GroupProblem(f"'find' needs at least one of {', '.join(selectors)}", ("find",))

@@ -103,12 +103,9 @@ class ContainerFailures:
         cause = "" if self._teardown.has_begun else self._disruption_cause(item)
         if cause and pod.uid not in self._disrupted:
             self._disrupted.add(pod.uid)
-            for container in [
-                candidate
-                for candidate, _, status in non_nodes
-                if candidate.kind != "init" and not _has_succeeded(status)
-            ]:
-                self._record_failure(container, None, cause)
+            for container, _, status in non_nodes:
+                if container.kind != "init" and not _has_succeeded(status):
+                    self._record_failure(container, code=None, text=cause)
         job_uid = _job_uid(item)
         has_succeeded = item.get("status", {}).get("phase") == "Succeeded" and not self._teardown.has_begun
         # Without the permission to watch Jobs, a pod's success stands for its Job's.
@@ -133,15 +130,18 @@ class ContainerFailures:
         if uid in self._finished_jobs or self._teardown.has_begun:
             return
         name = item["spec"]["template"]["spec"]["containers"][0]["name"]
-        job = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
+        job = Container(
+            name, kind="job", instance=uid, owner=_SCHEDULE_SUFFIX.sub("", item["metadata"]["name"])
+        )
         self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
             # Blame the Job's containers that are known to have failed, or else its first container.
-            for container in [
-                failed_container for failed_container in self._failed[uid] if failed_container.kind == "job"
-            ] or [job]:
-                self._record_failure(container, None, failure.get("message") or failure.get("reason", ""))
+            failed_containers = [container for container in self._failed[uid] if container.kind == "job"]
+            for container in failed_containers or [job]:
+                self._record_failure(
+                    container, code=None, text=failure.get("message") or failure.get("reason", "")
+                )
         elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
             self._finished_jobs[uid] = True
             self._record_job_success(uid)
@@ -173,20 +173,20 @@ class ContainerFailures:
         latest_warnings = {event["involvedObject"].get("uid"): event for event in warnings}
         for uid, item in self._pods.items():
             pod = pods.read(item)
-            if pod.leaving or pod.is_held:
+            if pod.leaving or pod.is_held:  # it is ending, or Seatrial holds it back
                 continue
             group = self._group_of(pod)
             # An idle pod has no node, and none of its containers has ever started.
             is_idle = not (pod.containers or pod.init_images or group)
+            # If the node's container is ambiguous, any container of the pod may be the node.
             may_be_node = group is not None and node_container.identify(group, pod) is None
             for container, spec, status in self._non_node_containers(item):
                 if cause := _start_error(spec, status):
                     yield container, cause
                 elif is_idle and spec["name"] in pod.declared_images:
-                    yield (
-                        container,
-                        f"it has not started: {latest_warnings.get(uid, {}).get('message', pod.wrong)}",
-                    )
+                    # Without a warning, give the pod's phase or waiting reasons (``wrong``).
+                    reason = latest_warnings.get(uid, {}).get("message", pod.wrong)
+                    yield container, f"it has not started: {reason}"
                 elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
                     yield container, "it is not ready: its readiness or startup probe does not pass"
         create_failures = {
@@ -198,11 +198,11 @@ class ContainerFailures:
         for uid, event in create_failures.items():
             if _last_seen(event) > self._last_created.get(uid, ""):
                 kind, name = event["involvedObject"]["kind"], event["involvedObject"]["name"]
-                name = (
-                    name.rpartition("-")[0] or name
-                    if kind == "ReplicaSet"
-                    else _SCHEDULE_SUFFIX.sub("", name)
-                )
+                # Remove the generated suffix, to get the name of the Deployment or CronJob.
+                if kind == "ReplicaSet":
+                    name = name.rpartition("-")[0] or name
+                else:
+                    name = _SCHEDULE_SUFFIX.sub("", name)
                 container = Container(name, "job" if kind.endswith("Job") else "service", uid)
                 yield container, f"its pod was not created: {event.get('message', '')}"
 
@@ -214,7 +214,8 @@ class ContainerFailures:
 
     def _group_of(self, pod: pods.Pod) -> Group | None:
         """Return the group whose selector matches a pod, or None. A Job's pod is never in a group."""
-        if pod.workload[0] == "Job":  # charts often give their Jobs the nodes' labels
+        workload_kind, _ = pod.workload
+        if workload_kind == "Job":  # charts often give their Jobs the nodes' labels
             return None
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)
 
@@ -259,10 +260,12 @@ class ContainerFailures:
             for termination in records
             if termination.get("containerID") and _container_id(termination) not in history.seen
         ]
+        # Both records may describe the same instance.
         new_exits = list({_container_id(record): record for record in new_exits}.values())
         history.seen |= set(map(_container_id, new_exits))
         exit_count = pods.exits_of(status)[0] if new_exits else history.exits
-        skipped, history.exits = exit_count - history.exits - len(new_exits), max(exit_count, history.exits)
+        skipped = exit_count - history.exits - len(new_exits)  # the exits that no status has shown
+        history.exits = max(exit_count, history.exits)
         is_restarted = container.kind not in TASKS and _always_restarts(item, container)
         is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
         # Exits during the teardown or during a pod's regular shutdown are no failures.
@@ -278,27 +281,26 @@ class ContainerFailures:
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
         stopped_by_seatrial = self._signalled[key] | history.stopped
-        if (
-            # More exits were skipped than faults and upgrades can explain.
-            skipped > len(stopped_by_seatrial - history.seen - {_container_id(status)})
-            and not self._teardown.has_begun
-        ):
+        # Instances that a fault or an upgrade stopped, and that no status has shown, explain skipped exits.
+        explained_skips = len(stopped_by_seatrial - history.seen - {_container_id(status)})
+        if skipped > explained_skips and not self._teardown.has_begun:
             self._record_failure(
-                container, None, "it was restarted, and Kubernetes no longer has its exit code"
+                container, code=None, text="it was restarted, and Kubernetes no longer has its exit code"
             )
         for record in failures:
-            # No status has shown this instance, so only the signal can show that it was outdated.
+            # After an upgrade, the kubelet stops an instance with the old image, which may never have been
+            # seen running. Only its exit code then shows that it was stopped and did not fail.
             is_stop = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
-            if _container_id(record) in stopped_by_seatrial or (
-                history.outdated is not None and is_stop and record is not current_exit
-            ):
+            is_upgrade_stop = history.outdated is not None and is_stop and record is not current_exit
+            if _container_id(record) in stopped_by_seatrial or is_upgrade_stop:
                 continue
             self._record_failure(
                 container,
                 record["exitCode"],
                 self._exit_cause(item, container, record, record is current_exit),
             )
-        if {_container_id(record) for record in new_exits} & history.stopped - self._signalled[key]:
+        stopped_by_kubelet = history.stopped - self._signalled[key]
+        if {_container_id(record) for record in new_exits} & stopped_by_kubelet:
             history.outdated = None  # the kubelet stops only one instance for each upgrade
         has_succeeded = new_exits and not new_exits[-1]["exitCode"] and not self._teardown.has_begun
         if has_succeeded and container.kind in ("init", "one_shot"):
@@ -307,8 +309,9 @@ class ContainerFailures:
     def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
         """If an upgrade changed a container's image, expect the kubelet to stop its current instance."""
         previous_image, history.image = history.image, spec["image"]
+        # Removing the ``HELD`` suffix starts a pod that was held back, which is not an upgrade.
         if previous_image != spec["image"] and not previous_image.endswith(pods.HELD):
-            self._flush()
+            self._flush()  # wait for the agents' reports of signalled containers
             history.stopped.add(_container_id(status))
             # If that instance has already been stopped, the kubelet may start one more with the old image.
             is_gone = _container_id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
@@ -318,6 +321,7 @@ class ContainerFailures:
         """Explain a container's exit: by the runtime's reason or message, or else by its last output."""
         if not record["exitCode"]:
             return "it must keep running: check its command and its liveness probe"
+        # The output is fetched only for a container's first failure, and never for an OOM kill.
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
             return str(record.get("reason", ""))
         return record.get("message") or self._output(item["metadata"]["name"], container.name, not is_current)
@@ -363,8 +367,9 @@ def _container_id(record: Json) -> str:
 
 def _is_outdated(status: Json, history: _History) -> bool:
     """Check whether a container's latest instance still has the image from before an upgrade."""
-    is_renamed = status.get("image", "").endswith(history.image)
-    return status.get("imageID", "") == history.outdated and not is_renamed
+    # ``outdated`` is the old image's digest. The new image may have that digest too, under another name.
+    has_new_image_name = status.get("image", "").endswith(history.image)
+    return status.get("imageID", "") == history.outdated and not has_new_image_name
 
 
 def _job_uid(item: Json) -> str:
@@ -381,6 +386,7 @@ def _start_error(spec: Json, status: Json) -> str:
     state = status.get("state", {})
     if state.get("waiting", {}).get("reason") == pods.CRASH_LOOP_BACKOFF or "terminated" in state:
         return ""
+    # ``obstacle`` takes a pod, so wrap this container in one.
     problem = obstacle({"status": {"containerStatuses": [{**spec, "state": state}]}})
     return problem.text if problem else ""
 
@@ -406,6 +412,7 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
     if record.get("reason") == "OOMKilled":
         return False
     if "deletionTimestamp" in metadata:
+        # ``deletionTimestamp`` is the end of the grace period, not the time of the request.
         grace = timedelta(seconds=metadata.get("deletionGracePeriodSeconds", 0))
         deletion_requested_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
         if not finished_at or datetime.fromisoformat(finished_at) >= deletion_requested_at:
@@ -413,8 +420,9 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
     # The kubelet stops a native sidecar (a restartable init container) once the main containers are done.
     pod, status = pods.read(item), item.get("status", {})
     is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
-    has_exited = {
+    main_exited = [
         "terminated" in container_status["state"] for container_status in status.get("containerStatuses", ())
-    } == {True}
-    has_finished = status.get("phase") in pods.TERMINAL_PHASES or (has_exited and not pod.comes_back)
+    ]
+    all_exited_for_good = bool(main_exited) and all(main_exited) and not pod.comes_back
+    has_finished = status.get("phase") in pods.TERMINAL_PHASES or all_exited_for_good
     return is_native_sidecar and is_current and has_finished

@@ -44,7 +44,7 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     """
     namespace = str(network.place["namespace"])
     _require_opt_in(cluster, namespace)
-    if network.place.get("mechanism"):
+    if network.place.get("mechanism"):  # link faults are delegated to Chaos Mesh
         require_chaos_mesh(cluster, namespace)
     items, version = cluster.list(PODS, namespace)
     all_pods = [pods.read(item) for item in items]
@@ -59,6 +59,7 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
         raise_if_locked(cluster, namespace)
     for problem in problems(network, groups):
         raise NetworkError(problem)
+    # Listing the hosts needs a cluster-wide permission, so do it only if some pod lacks a label.
     labels_by_host: dict[str, Json] = {}
     if any(_labels_from_hosts(node_group, groups[node_group.name].values()) for node_group in network.groups):
         labels_by_host = {
@@ -94,6 +95,7 @@ def _no_match_message(group: Group, namespace: str, pods: Sequence[Pod]) -> str:
     selectors = [
         f"{method} '{text}'" for method, text in group.find.items() if method not in ("labels", "container")
     ]
+    # ``workload`` is the (kind, name) of a pod's controller; both are empty for a bare pod.
     available = sorted(
         {f"{pod.workload[0]} {pod.workload[1]}" if pod.workload[0] else pod.name for pod in pods}
     )

@@ -21,20 +21,27 @@ def installed() -> Capability:
     if find_spec("kubernetes") is None:
         remedy = "only 'driver: kubernetes' needs it: pip install kubernetes"
         return Capability(
-            "kubernetes", False, False, "the Python package 'kubernetes' is not installed", remedy
+            "kubernetes",
+            ok=False,
+            needed=False,
+            detail="the Python package 'kubernetes' is not installed",
+            remedy=remedy,
         )
     return Capability(
         "kubernetes",
-        True,
-        False,
-        "client installed; run 'seatrial doctor --driver kubernetes' to check the cluster",
+        ok=True,
+        needed=False,
+        detail="client installed; run 'seatrial doctor --driver kubernetes' to check the cluster",
     )
 
 
 def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
-    """Check that the cluster responds and grants the permissions that these settings require."""
+    """Check that the cluster responds and grants the permissions that a run needs.
+
+    ``place`` holds the network's driver settings. If it is empty, ``kubectl``'s current context is checked.
+    """
     namespace, mechanism = str(place.get("namespace", "")), place.get("mechanism")
-    deploys = bool(place) and not namespace  # only a network with 'deploy' may omit it
+    deploys = bool(place) and not namespace  # only a network with 'deploy' may omit the namespace
     try:
         cluster = Cluster(str(place.get("context", "")) if place else current_context())
         version, _ = cluster.about()
@@ -42,16 +49,22 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         denied += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
         for_helm = list(rbac.missing_for_helm(cluster, agent_namespace(place))) if deploys else []
     except NetworkError as error:
-        yield Capability("cluster", False, True, str(error))
+        yield Capability("cluster", ok=False, needed=True, detail=str(error))
         return
-    yield Capability("cluster", True, True, f"context '{cluster.context}' responds, Kubernetes {version}")
+    yield Capability(
+        "cluster", ok=True, needed=True, detail=f"context '{cluster.context}' responds, Kubernetes {version}"
+    )
     scope = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
     remedy = "ask the cluster administrator to run: " + GRANT_COMMAND.format(
         f"{scope}{f' --mechanism {mechanism}' if mechanism else ''}"
     )
     yield Capability(
-        "rights", not denied, True, "; ".join(denied) or "all required RBAC permissions are granted", remedy
+        "rights",
+        ok=not denied,
+        needed=True,
+        detail="; ".join(denied) or "all required RBAC permissions are granted",
+        remedy=remedy,
     )
     if deploys:
         detail = "; ".join(for_helm[:3]) or "the RBAC permissions for 'deploy.helm' are granted"
-        yield Capability("Helm permissions", not for_helm, False, detail, remedy)
+        yield Capability("Helm permissions", ok=not for_helm, needed=False, detail=detail, remedy=remedy)

@@ -88,6 +88,7 @@ class KubernetesDriver(FoundDriver):
     def foretell(network: Network) -> Iterator[str]:
         """Describe the cluster resources that a run would create; see ``drivers.foretell``."""
         cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
+        # Only check that the agents could be created; this raises otherwise.
         _agents(cluster, network, run="none", stderr_file=Path(os.devnull))
         hosts = join_names(sorted({node.host for node in describe_nodes(network)}))
         image, agents_namespace = image_of(network.place), agent_namespace(network.place)
@@ -119,11 +120,13 @@ class KubernetesDriver(FoundDriver):
         self._lease_s, self._on_event = lease_s, on_event
         audit = ExitAudit(self._heard, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
-        for name in (name for name, container in self._containers.items() if container is None):
+        # Report the pods in which the node's container cannot be told from the others.
+        ambiguous_nodes = [name for name, container in self._containers.items() if container is None]
+        for name in ambiguous_nodes:
             names = list(self._discovered.pods[name].declared_images)
             on_event({"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": names})
         exits = PodExits(audit, self._discovered.pods, self._containers)
-        if "deployment" in self.network.place:
+        if "deployment" in self.network.place:  # this run deployed the pods, so any earlier exit counts
             audit.report_deployment_exits(exits.exited_nodes)
         self._follower = PodWatcher(
             self._cluster, self._namespace, self._discovered, self._changed, exits.update
@@ -158,7 +161,7 @@ class KubernetesDriver(FoundDriver):
             self._follower.end()
             self._follower = None
         leftovers = super().close()
-        cleanups = (
+        cleanups = (  # each is None if ``open`` did not create that part
             self._mesh and self._mesh.end,
             self._agents and self._agents.remove,
             self._namespace_lock and self._namespace_lock.release,
@@ -236,7 +239,8 @@ class KubernetesDriver(FoundDriver):
         for node in self.nodes:
             images = self._pods[node.name].images
             container = str(group_of(self.network, node.name).find.get("container", ""))
-            for image, digest in [images[container]] if container in images else images.values():
+            node_images = [images[container]] if container in images else list(images.values())
+            for image, digest in node_images:
                 yield fingerprints.of_image(node.group, image, digest)
 
     def _host_of(self, node: NodeInfo) -> str:
@@ -308,7 +312,7 @@ class KubernetesDriver(FoundDriver):
                 self._on_event({"event": "problem", "at": time.monotonic(), **fields})
 
     def _hasten(self, name: str) -> None:
-        """Skip the CrashLoopBackOff of a pod that was kept down by deleting the pod.
+        """Delete the pod of a node that a fault kept down, so that it need not wait out CrashLoopBackOff.
 
         This applies only if a controller will replace the pod and it has no emptyDir data to lose.
         """
@@ -325,6 +329,7 @@ class KubernetesDriver(FoundDriver):
         """Notify the agents that a node's pod has changed; called from a background thread."""
         try:
             if pod is None or pod.host == self.link.host_of(name):
+                # The host is the same. Send its agent the new selector, or None if there is nothing to find.
                 find = pod and self._find_in(name, pod)
                 self.link.request("refind", nodes={name: find or None})
             else:
@@ -345,7 +350,7 @@ class KubernetesDriver(FoundDriver):
         agents = self._agents
         if agents is None:
             return  # the run ended meanwhile
-        if pod.host not in self._reached:
+        if pod.host not in self._reached:  # the host has no connected agent yet
             text = f"{name} moved to {pod.host}, where no agent has attached to it yet"
             fields = {"text": text, "node": name, "host": pod.host, "unseen": True}
             self._on_event({"event": "problem", "at": time.monotonic(), **fields})

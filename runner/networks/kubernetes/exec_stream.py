@@ -32,13 +32,15 @@ def frame(data: bytes, opcode: int = _BINARY) -> bytes:
     """Encode a message as a client frame. The mask is zero, since TLS already hides the data."""
     size = len(data)
     # 0x80 sets the FIN bit in the first byte and the mask bit in the second (RFC 6455, section 5.2).
+    # The sizes 126 and 127 announce a length field of 2 and 8 bytes.
     if size < 126:
         header = struct.pack("!BB", 0x80 | opcode, 0x80 | size)
     elif size < 1 << 16:
         header = struct.pack("!BBH", 0x80 | opcode, 0x80 | 126, size)
     else:
         header = struct.pack("!BBQ", 0x80 | opcode, 0x80 | 127, size)
-    return header + bytes(4) + data
+    zero_mask = bytes(4)
+    return header + zero_mask + data
 
 
 class FrameParser:
@@ -51,6 +53,7 @@ class FrameParser:
         """Add received bytes and yield (opcode, payload) for each complete frame."""
         self._buffer += data
         while len(self._buffer) >= 2:
+            # The low 7 bits of the second byte are the size, and the low 4 bits of the first the opcode.
             size, header_size = self._buffer[1] & 0x7F, 2
             # 126 and 127 announce a length field of 2 and 8 bytes.
             if size > 125:
@@ -157,7 +160,9 @@ class ExecStream:
             self._write_output()
         if self._to_server:
             self._send()
-        return not (can_receive and (has_buffered_data or self._sock.fileno() in ready)) or self._receive()
+        if can_receive and (has_buffered_data or self._sock.fileno() in ready):
+            return self._receive()
+        return True
 
     def _read_input(self) -> None:
         """Queue the caller's input for the command's stdin; at EOF, tell the server to close that channel."""
@@ -171,7 +176,7 @@ class ExecStream:
 
     def _write_output(self) -> None:
         """Write buffered output. Raises OSError if the reader has closed the pipe."""
-        if not self._to_caller:
+        if not self._to_caller:  # with nothing to write, poll reports this pipe only if it was closed
             raise BrokenPipeError
         written = os.write(self._output, self._to_caller[0])
         _drop_sent(self._to_caller, written)

@@ -33,6 +33,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if within and not is_owned_within(spec.get("holderIdentity"), str(within)):
         return
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
+        # A live run is left alone. Its identity reads "run RUN of OWNER".
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
         yield (
             location,
@@ -58,7 +59,10 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
         undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
-    yield location, state_directories.HealResult((*undone, *_replace_backed_off_pods(cluster, namespace)))
+    yield (
+        location,
+        state_directories.HealResult(undone=(*undone, *_replace_backed_off_pods(cluster, namespace))),
+    )
 
 
 def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:

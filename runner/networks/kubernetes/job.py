@@ -122,7 +122,7 @@ class RunnerJob:
 
         The caller sets the event ``left`` when it no longer needs the Job.
         """
-        left = left or threading.Event()
+        abandoned = left or threading.Event()
         began = time.monotonic()
         while not self._pod:
             pods = self._pods()
@@ -131,13 +131,15 @@ class RunnerJob:
                 return
             cause = obstacle(pods[0]) if pods else None
             within_s = self._options.start_within_s
-            if cause and cause.final:
+            if cause and cause.final:  # waiting will not help
                 raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {cause.text}")
+            # Creating the pod has a time limit of its own.
             if time.monotonic() > began + (within_s if pods else MADE_WITHIN_S):
-                timeout_text = f"its pod did not start within {within_s:g} s (--pod-timeout)"
-                reason = f"{timeout_text}: {cause.text}" if cause else timeout_text if pods else NO_POD
+                reason = f"its pod did not start within {within_s:g} s (--pod-timeout)" if pods else NO_POD
+                if cause:
+                    reason += f": {cause.text}"
                 raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {reason}")
-            if left.wait(POLL_S):
+            if abandoned.wait(POLL_S):
                 raise JobEnded(f"Job {self.namespace}/{self.name} is no longer needed")
 
     def _pods(self) -> list[Json]:
@@ -168,6 +170,7 @@ class RunnerJob:
         """Stream a command's output lines. Raises NetworkError if it or the connection fails."""
         stream = self.speak(argv)
         try:
+            # The command's stdin stays open until the output ends. An incomplete last line is dropped.
             with open(stream.read_fd, "rb") as stdout, open(stream.write_fd, "wb"):
                 yield from (line for line in stdout if line.endswith(b"\n"))
             stream.wait(1)
@@ -188,7 +191,7 @@ class RunnerJob:
 
 
 def _pod(template: Json, container: Json, service_account: str) -> Json:
-    """Combine the defaults, the user's template and the required settings, in rising precedence."""
+    """Return a Job's pod template: the defaults, overridden by the user's template and required settings."""
     spec = {"serviceAccountName": service_account, "terminationGracePeriodSeconds": HEAL_WITHIN_S}
     spec |= template.get("spec", {})
     (user_container,) = template.get("spec", {}).get("containers", [{}])

@@ -82,6 +82,7 @@ def configuration(context: str) -> Any:
         hint = f"write 'context: {names[0]}' in the network"
         raise NetworkError(f"the network needs 'context' to select the target cluster: {available} ({hint})")
     _reject_impersonation(context)
+    # The client only logs some failures, such as those of a credential plugin.
     collector = _ErrorCollector()
     logging.getLogger().addHandler(collector)
     try:
@@ -139,6 +140,7 @@ def _entries_by_name(kind: str) -> dict[str, Any]:
     for file, document in _files().items():
         try:
             for entry in document.get(kind) or ():
+                # An entry of ``users`` is {name: …, user: {…}}, and likewise for ``contexts``.
                 entries.setdefault(str(entry["name"]), dict(entry.get(kind.removesuffix("s")) or {}))
         except (AttributeError, KeyError, TypeError, ValueError):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG") from None

@@ -52,6 +52,7 @@ class NamespaceLock:
             except ApiError as error:
                 if error.status != 409:
                     raise
+            # 409 Conflict: the Lease has changed. Try again if this run still holds it.
             self._object = self._lease_if_owned()
 
     def _server_now(self) -> datetime:
@@ -72,7 +73,7 @@ class NamespaceLock:
             try:
                 return self._cluster.create(LEASES, manifest, self._namespace)
             except ApiError as error:
-                if error.status != 409:
+                if error.status != 409:  # 409: the Lease exists already
                     raise
             try:
                 current = self._cluster.get(LEASES, NAME, self._namespace)
@@ -114,7 +115,7 @@ class NamespaceLock:
             try:
                 return self._cluster.update(LEASES, {**current, "spec": spec}, self._namespace)
             except ApiError as error:
-                if error.status not in (404, 409):
+                if error.status not in (404, 409):  # 404, 409: deleted or changed since it was last read
                     raise
             current = self._lease_if_owned()
         return None
@@ -129,11 +130,8 @@ def raise_if_locked(cluster: Cluster, namespace: str) -> None:
         current = cluster.get(LEASES, NAME, namespace)
     except ApiError:
         return
-    _raise_if_unexpired(
-        current.get("spec") or {},
-        namespace,
-        _server_time_origin(cluster) + timedelta(seconds=time.monotonic()),
-    )
+    server_now = _server_time_origin(cluster) + timedelta(seconds=time.monotonic())
+    _raise_if_unexpired(current.get("spec") or {}, namespace, server_now)
 
 
 def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
@@ -141,11 +139,11 @@ def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
 
     Raises NetworkError.
     """
-    deadline = time.monotonic() + float(spec.get("leaseDurationSeconds") or 0) / RENEWALS + LATE_S
-    if spec.get("renewTime"):
-        deadline -= (
-            _server_time_origin(cluster) + timedelta(seconds=time.monotonic()) - _renew_time(spec)
-        ).total_seconds()
+    renewal_interval_s = float(spec.get("leaseDurationSeconds") or 0) / RENEWALS
+    deadline = time.monotonic() + renewal_interval_s + LATE_S
+    if spec.get("renewTime"):  # part of the interval has already passed
+        server_now = _server_time_origin(cluster) + timedelta(seconds=time.monotonic())
+        deadline -= (server_now - _renew_time(spec)).total_seconds()
     while time.monotonic() < deadline:
         time.sleep(POLL_S)
         try:
@@ -161,7 +159,8 @@ def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
 
 def _server_time_origin(cluster: Cluster) -> datetime:
     """Return the API server's time at which the runner's monotonic clock was zero."""
-    return cluster.about()[1] - timedelta(seconds=time.monotonic())
+    _, server_now = cluster.about()
+    return server_now - timedelta(seconds=time.monotonic())
 
 
 def _renew_time(spec: Json) -> datetime:

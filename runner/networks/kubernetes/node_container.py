@@ -19,7 +19,7 @@ def identify(group: Group, pod: Pod) -> str | None:
     names, workload = list(pod.declared_images), pod.workload_name
     repositories = {_repository(image) for image in group.images.values()}
     criteria = (
-        names,
+        names,  # the pod's only container
         [name for name in names if name == pod.annotations.get(DEFAULT_CONTAINER)],
         [name for name, image in pod.declared_images.items() if _repository(image) in repositories],
         [name for name in names if workload == name or workload.endswith(f"-{name}")],

@@ -54,7 +54,11 @@ class ObjectWatch:
             for attempts_left in reversed(range(_CATCH_UP_ATTEMPTS)):
                 try:
                     for change in self._cluster.watch(
-                        self._kind, self._namespace, "", self._version, _CATCH_UP_S
+                        self._kind,
+                        self._namespace,
+                        "",
+                        self._version,
+                        _CATCH_UP_S,  # no label selector
                     ):
                         self._deliver(change)
                     break

@@ -27,9 +27,9 @@ class PodExits:
         return [node for node, (_, count) in self._counted.items() if count]
 
     def update(self, node: str, pod: Pod) -> None:
-        """Report the exits since the pod's previous status."""
+        """Pass each exit of a node's container since the pod's previous status to the audit."""
         uid, counted = self._counted[node]
-        if uid != pod.uid:
+        if uid != pod.uid:  # a replacement pod counts its exits from zero
             self._audit.forget(node)
             counted = 0
         count, code = self._exits(node, pod)
@@ -37,7 +37,9 @@ class PodExits:
         for number in range(counted + 1, count + 1):  # a status has only the last exit code
             is_last = number == count
             is_oom = is_last and self._container(node, pod) in pod.oom_killed
-            self._audit.check(node, ContainerExit(code if is_last else None, pod.leaving, is_oom))
+            self._audit.check(
+                node, ContainerExit(code if is_last else None, is_requested=pod.leaving, is_oom=is_oom)
+            )
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
         """Return the number of exits of a node's container, and its last exit code."""

@@ -39,6 +39,7 @@ def obstacle(pod: Json) -> Obstacle | None:
         default=None,
     )
     if status.get("phase") in TERMINAL_PHASES:
+        # The pod has ended. Prefer its own explanation to that of a container.
         reason = status.get("message") or status.get("reason")
         ended = problem if problem and not reason else Obstacle(str(reason or "the pod has ended"))
         return ended._replace(final=True)
@@ -54,12 +55,17 @@ def _container_obstacle(container: Json) -> Obstacle | None:
     reason = waiting.get("reason")
     detail = f"{reason}: {waiting['message']}" if waiting.get("message") else reason
     if reason in (*_PULL_FAILED, "ErrImagePull"):
-        return Obstacle(f"image pull failed for {container['image']} ({detail})", reason in _PULL_FAILED)
+        # A first ``ErrImagePull`` may be temporary, so it is not final.
+        return Obstacle(
+            f"image pull failed for {container['image']} ({detail})", final=reason in _PULL_FAILED
+        )
     last_exit = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
     restarts = container.get("restartCount", 0)
     if "running" not in state and not container.get("ready") and (last_exit.get("exitCode") or restarts):
         cause = last_exit.get("message") or last_exit.get("reason")
         text = f"container '{name}' exited with code {last_exit.get('exitCode')} ({cause})"
         is_loop = restarts or reason == CRASH_LOOP_BACKOFF
-        return Obstacle(f"crash loop: {text}" if is_loop else text, restarts >= MAX_RESTARTS, name)
+        return Obstacle(
+            f"crash loop: {text}" if is_loop else text, final=restarts >= MAX_RESTARTS, crashed=name
+        )
     return None if reason in _STARTING else Obstacle(f"container '{name}' cannot start ({detail})")

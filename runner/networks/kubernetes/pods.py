@@ -113,6 +113,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         comes_back=spec.get("restartPolicy", "Always") == "Always",
         leaving=leaving,
         keeps_data=any("emptyDir" in volume for volume in spec.get("volumes", ())),
+        # Why the pod is not running; empty if it is.
         wrong=", ".join(sorted(waiting_reasons)) if phase == "Running" else phase,
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
         was_killed=all(map(_was_killed, statuses)),
@@ -216,14 +217,16 @@ def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
 
 def _by_age(pod: Pod) -> tuple[str, str]:
     """Return the key that orders a workload's pods for numbering: by age, or by host for a DaemonSet."""
-    return pod.host if pod.workload[0] == "DaemonSet" else pod.created, pod.name
+    workload_kind, _ = pod.workload
+    return (pod.host if workload_kind == "DaemonSet" else pod.created), pod.name
 
 
 def node_for(pod: Pod, nodes: Mapping[str, Pod], lost: Sequence[str]) -> str | None:
     """Return the node that a new pod belongs to, or None.
 
-    A pod with a stable name matches by name. Any other pod takes a ``lost`` slot of its workload, preferably
-    on the same host; a DaemonSet requires the same host.
+    ``nodes`` maps each node to its last pod, and ``lost`` lists the nodes that have lost theirs. A pod with a
+    stable name matches by name. Any other pod takes over a lost node of its workload, preferably on the same
+    host; a DaemonSet requires the same host.
     """
     if pod.keeps_name:
         return pod.name if pod.name in nodes else None

@@ -116,7 +116,8 @@ _FOR_DRY_RUNS = tuple(
 def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None = None) -> Iterator[str]:
     """Describe each permission that the user lacks. An empty ``namespace`` is skipped.
 
-    Each verb gets its own SelfSubjectAccessReview, the only check that every cluster supports.
+    ``namespace`` is the network's namespace, and ``agents`` the agents'. Each verb gets its own
+    SelfSubjectAccessReview, the only check that every cluster supports.
     """
     if namespace:
         yield from _missing_permissions(cluster, _network_permissions(mechanism), namespace)
@@ -127,14 +128,17 @@ def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = Non
     """Describe each additional permission that the user lacks for a network with ``deploy``."""
     # A user who can bind the trial role gets these permissions in each trial's namespace.
     in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_network_permissions(mechanism))
-    yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), "")
+    yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), namespace="")
     yield from _missing_permissions(cluster, TO_DEPLOY_FOR_AGENTS, agents)
 
 
 def require_for_deployment(cluster: Cluster, agents: str) -> None:
-    """Raise NetworkError unless the user can create a deployment's namespace, and remove it again."""
+    """Raise NetworkError unless the user can create a deployment's namespace, and remove it again.
+
+    Removal also needs to list the Jobs in the agents' namespace, ``agents``.
+    """
     for denial in (
-        *_missing_permissions(cluster, [_OWN_NAMESPACES], ""),
+        *_missing_permissions(cluster, [_OWN_NAMESPACES], namespace=""),
         *_missing_permissions(cluster, [_OWN_JOBS], agents),
     ):
         raise NetworkError(f"{denial}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
@@ -157,13 +161,16 @@ def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[]
 def missing_for_helm(cluster: Cluster, agents: str) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy.helm``."""
     # A user who can bind the trial role gets these permissions in each trial's namespace.
-    return _missing_permissions(cluster, () if _can_bind(cluster, agents) else FOR_HELM, "")
+    needed = () if _can_bind(cluster, agents) else FOR_HELM
+    return _missing_permissions(cluster, needed, namespace="")
 
 
 def require_for_helm(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
     # A user who can bind the trial role gets this permission in each trial's namespace.
-    for denial in _missing_permissions(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
+    if _can_bind(cluster, agents):
+        return
+    for denial in _missing_permissions(cluster, [_RELEASE_RECORDS], namespace=""):
         raise NetworkError(
             f"{denial}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
         )
@@ -180,7 +187,7 @@ def _binding_permissions(agents: str) -> tuple[Permission, ...]:
 
 def _can_bind(cluster: Cluster, agents: str) -> bool:
     """Return whether the user may bind the trial role in new namespaces."""
-    return not any(_missing_permissions(cluster, _binding_permissions(agents), ""))
+    return not any(_missing_permissions(cluster, _binding_permissions(agents), namespace=""))
 
 
 def _missing_permissions(
@@ -250,7 +257,10 @@ def as_yaml(
 def manifests(
     namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None, *, deploy: bool = False
 ) -> list[dict[str, Any]]:
-    """Return the objects that the cluster administrator must create, in dependency order."""
+    """Return the objects that the cluster administrator must create, in dependency order.
+
+    ``namespaces`` hold the networks, and ``agents`` is the namespace of the agents and the service account.
+    """
     by_namespace: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
     for namespace in dict.fromkeys(namespaces):  # may include the agents' namespace
         by_namespace[namespace] = (*by_namespace.get(namespace, ()), *_network_permissions(mechanism))
@@ -278,7 +288,7 @@ def manifests(
 def _role_and_binding(
     kind: str, permissions: Sequence[Permission], agents: str, namespace: str = "", *, name: str = ACCOUNT
 ) -> list[dict[str, Any]]:
-    """Return a role with these rules and its binding to the service account."""
+    """Return a Role or ClusterRole (``kind``) and its binding to the service account in ``agents``."""
     group = _RBAC
     rules = []
     for permission in permissions:

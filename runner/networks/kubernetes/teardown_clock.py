@@ -44,6 +44,7 @@ class TeardownClock:
             *(state.get("finishedAt") or state.get("startedAt") for state in states),
         ]
         for timestamp in filter(None, timestamps):
+            # A timestamp is in the host's past, so it gives a lower bound of the offset. Keep the largest.
             offset = datetime.fromisoformat(timestamp).timestamp() - self._now()
             self._offsets[host] = max(offset, self._offsets.get(host, offset))
 
@@ -54,4 +55,7 @@ class TeardownClock:
         offset = self._offsets.get(pod["spec"].get("nodeName", ""))
         if not stamp or offset is None:
             return False
-        return datetime.fromisoformat(stamp).timestamp() + _RESOLUTION_S <= self._began + offset
+        # On the host's clock: the timestamp was truncated, and ``offset`` is only a lower bound.
+        latest_event_time = datetime.fromisoformat(stamp).timestamp() + _RESOLUTION_S
+        earliest_teardown_time = self._began + offset
+        return latest_event_time <= earliest_teardown_time

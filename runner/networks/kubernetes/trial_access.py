@@ -20,14 +20,17 @@ _IS_TRIAL = (
 
 
 def role(agents: str) -> str:
-    """Return the name of the ClusterRole for the trials' namespaces."""
+    """Return the name of the ClusterRole for the trials' namespaces. ``agents`` is the agents' namespace."""
     return f"{agents}-trial"
 
 
 def bind(cluster: Cluster, namespace: str, service_account: str, agents: str) -> None:
-    """Give the role in a namespace to a service account and to the current user. Raises NetworkError."""
+    """Bind the trial role in ``namespace`` to a service account and to the current user.
+
+    ``agents`` is the service account's namespace. Raises NetworkError.
+    """
     subjects = [{"kind": "ServiceAccount", "name": service_account, "namespace": agents}]
-    with suppress(ApiError):  # before Kubernetes 1.28
+    with suppress(ApiError):  # SelfSubjectReview, which names the user, needs Kubernetes 1.28
         user = cluster.create(_IDENTITY, {})["status"]["userInfo"]["username"]
         subjects.append({"kind": "User", "name": user})
     binding = {

@@ -57,30 +57,31 @@ class Caller:
                 except grpc.RpcError as error:
                     outcome, code = self._failure_outcome(error, tunnel), error.code().name
                 # A new channel avoids grpcio's reconnect backoff, which would count as downtime.
-                if code == "UNAVAILABLE" or tunnel.why:
+                if code == "UNAVAILABLE" or tunnel.why:  # ``why`` is set once the tunnel has closed
                     self.close()
-                if not reused or self._connection is not None:  # otherwise the node may have restarted
+                # Retry only if a reused channel has just been closed: the node may have restarted.
+                if not reused or self._connection is not None:
                     return outcome
 
     def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
         """Open a tunnel to the node, and a gRPC channel through that tunnel."""
         tunnel, entry, self._method = self._connect(), self._entry, None
         host = (entry.get("tls") or {}).get("server_name") or entry.get("host") or "127.0.0.1"
+        authority_host = f"[{host}]" if ":" in host else host  # an IPv6 address needs brackets
         options = {
-            "grpc.default_authority": f"[{host}]:{entry['port']}"
-            if ":" in host
-            else f"{host}:{entry['port']}",
+            "grpc.default_authority": f"{authority_host}:{entry['port']}",
             "grpc.max_receive_message_length": MAX_BODY,
             "grpc.enable_http_proxy": 0,
             "grpc.enable_retries": 0,
         }
-        # The agent adds TLS.
+        # The channel itself is plaintext, because the agent adds TLS.
         return tunnel, grpc.insecure_channel(f"unix-abstract:{tunnel.name}", list(options.items()))
 
     def _start_call(self, method: str, request: bytes) -> Any:
         """Start a call and return its messages. On the wire, a unary response is a stream of one."""
         assert self._connection is not None
         tunnel, channel = self._connection
+        # Note the tunnel's waiting time so far, so that a timeout can be blamed on the runner or the node.
         self._call_started_at, self._link_s = time.monotonic(), tunnel.link_s
         invoke: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(f"/{method}")
         return invoke(request, timeout=self._timeout_s, metadata=self._metadata)
@@ -111,7 +112,8 @@ class Caller:
         call, size = self._start_call(name, method.encode(params)), 0
         messages: list[bytes] = []
         try:
-            for message in islice(call, self._entry.get("messages") if method.is_stream else None):
+            message_limit = self._entry.get("messages") if method.is_stream else None
+            for message in islice(call, message_limit):
                 messages.append(message)
                 size += _FRAME_BYTES + len(message)
                 if size > MAX_BODY:
@@ -131,7 +133,10 @@ class Caller:
         return {"status": 200, "body": body} if len(body) <= MAX_BODY else {"why": "too large"}
 
     def _failure_outcome(self, error: grpc.RpcError, tunnel: Tunnel) -> Outcome:
-        """Convert a gRPC error to an outcome. A timeout that the runner mostly caused is ``RELAY_LATE``."""
+        """Convert a gRPC error to an outcome, whose ``why`` is the reason for the failure.
+
+        A timeout is reported as ``RELAY_LATE`` if the runner's own delay exceeds half of the time allowed.
+        """
         code, details = error.code().name, error.details() or ""
         overrun_s = time.monotonic() - self._call_started_at - self._timeout_s
         if code == "DEADLINE_EXCEEDED" or (code == "CANCELLED" and overrun_s >= 0):
@@ -153,5 +158,6 @@ class Caller:
         """Close the channel, which cancels a call in flight."""
         connection, self._connection = self._connection, None
         if connection is not None:
-            connection[0].close()
-            connection[1].close()
+            tunnel, channel = connection
+            tunnel.close()
+            channel.close()

@@ -38,8 +38,12 @@ class GrpcDispatcher:
         self._closed = False
 
     def register(self, do: str, entry: Mapping[str, Any]) -> dict[str, Any]:
-        """Take over a gRPC entry of a request, and return the entry for the agent. Raises LinkError."""
+        """Create a caller for the gRPC query ``entry`` of a request of type ``do``. Raises LinkError.
+
+        Return the entry for the agent, which only schedules the calls and refers to the query by its ID.
+        """
         host = self._host_of(entry["node"])
+        # Queries that differ only in their parameters (``post``) share one caller, and thus one channel.
         identity = json.dumps([do, host, {**entry, "post": None}], sort_keys=True)
         query_id = self._query_ids.setdefault(identity, next(self._counter))
         if query_id not in self._callers:
@@ -62,7 +66,10 @@ class GrpcDispatcher:
         return tunnel
 
     def take(self, event: Mapping[str, Any]) -> None:
-        """Handle a ``call`` or ``forwarded`` event in a link's reader thread."""
+        """Start the call that a ``call`` event requests, or pass a ``forwarded`` event to its tunnel.
+
+        This runs in a link's reader thread.
+        """
         if event["event"] == "call":
             # No pool: calls to silent nodes must not delay the others.
             with suppress(RuntimeError):  # out of threads; the agent reports the call as late
@@ -76,7 +83,7 @@ class GrpcDispatcher:
             self._request(event["host"], "called", call=event["call"], **self._outcome(event))
 
     def _outcome(self, event: Mapping[str, Any]) -> Outcome:
-        """Execute a requested call, unless the request has arrived too late."""
+        """Execute the gRPC call that an agent's event requests, unless the event has arrived too late."""
         if time.monotonic() - event["at"] > GRACE_S:
             return {"why": RELAY_LATE}
         try:

@@ -70,7 +70,7 @@ class Schema:
         with suppress(TypeError):
             self.pool.AddSerializedFile(file.SerializeToString())
             return
-        self._repair_imports(file)
+        self._repair_imports(file)  # the pool has rejected the file with a TypeError
         try:
             self.pool.AddSerializedFile(file.SerializeToString())
         except TypeError as error:
@@ -83,23 +83,26 @@ class Schema:
             *messages,
             *(f"{name}.{enum.name}" for name, parent in messages.items() for enum in parent.enum_type),
         }
+        # Add the top-level enums. Without a package, the name would begin with two dots.
         defined_types |= {f".{file.package}.{enum.name}".replace("..", ".") for enum in file.enum_type}
         for message in messages.values():
-            for field in [
+            # A fully qualified type name begins with a dot.
+            fields_of_foreign_types = [
                 field
                 for field in message.field
                 if field.type_name[:1] == "." and field.type_name not in defined_types
-            ]:
+            ]
+            for field in fields_of_foreign_types:
                 if defining_file := self._file_of(field.type_name[1:]):
                     file.dependency.extend({defining_file} - {*file.dependency})
                 elif message.options.map_entry or field.HasField("oneof_index"):
-                    field.type = field.TYPE_BYTES  # neither may lose its last field
+                    field.type = field.TYPE_BYTES  # a map entry or a oneof must keep its fields
                     field.ClearField("type_name")
                 else:
                     message.field.remove(field)
 
     def _file_of(self, symbol: str) -> str:
-        """Return the name of the file that defines a type, or an empty string."""
+        """Return the name of the file that defines a type, loading it if needed; empty if there is none."""
         with suppress(KeyError):
             return str(self.pool.FindFileContainingSymbol(symbol).name)
         with suppress(KeyError, InvalidQuery):
@@ -161,6 +164,7 @@ class Method:
         if methods[method].client_streaming:
             raise InvalidQuery(f"'{name}' is client-streaming: use a unary or server-streaming method")
         self.is_stream: bool = methods[method].server_streaming
+        # ``json_format`` calls only ``FindMessageTypeByName`` on a pool, which both of these provide.
         self._types = cast(DescriptorPool, schema)
         self._response_types = cast(DescriptorPool, _ResponseTypes(schema))
         self._request = GetMessageClass(methods[method].input_type)

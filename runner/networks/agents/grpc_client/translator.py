@@ -97,7 +97,8 @@ class GrpcTranslator:
                 # Without a descriptor set, reuse the previous query's types until they are reloaded.
                 elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
                     query.service, query.is_stale = self._polled[key].service, True
-                query.received = self._polled.get(key, query).received  # for a sample that is on its way
+                # Keep the previous query's last response: a sample that is on its way does not repeat it.
+                query.received = self._polled.get(key, query).received
                 agent_entries.append({**entry, **self._request_fields(query)})
             else:
                 agent_entries.append(entry)
@@ -141,6 +142,7 @@ class GrpcTranslator:
         for key, polled in self._polled.items():
             # A node with a new process (``born``) may have other protobuf types.
             polled.is_stale |= polled.entry["node"] in sample.get("born", ())
+            # A new response stays in ``received`` until it is decoded; the raw messages are never passed on.
             if key in bodies:
                 polled.received, polled.decoded_by = bodies[key], None
                 bodies[key] = ""
@@ -148,16 +150,21 @@ class GrpcTranslator:
             outcome = answers.get(key)
             if outcome == SCHEMA_PENDING:
                 answers[key] = polled.error
-                self._load_types_in_background(key, polled, "")
+                self._load_types_in_background(key, polled, received="")
             elif outcome is True:
                 answers[key] = self._decode_response(key, polled, bodies)
             elif outcome is not None:
                 answers[key] = redact(outcome)[:MAX_REASON_CHARS]
+                # A refused or reset connection may also mean a restart.
                 polled.is_stale |= outcome in ("refused", "reset")
         return {**sample, "answers": answers, "bodies": bodies}
 
     def _decode_response(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
-        """Store a query's latest response in ``bodies`` as JSON; return True, or the reason for failure."""
+        """Store a query's latest response in ``bodies`` as JSON; return True, or the reason for failure.
+
+        The query's ``service`` converts its ``received`` messages, unless it has done so already. Missing or
+        stale protobuf types are loaded in the background, for a later sample.
+        """
         service = polled.service
         if polled.is_stale or service is None:
             self._load_types_in_background(key, polled, polled.received)
@@ -184,7 +191,11 @@ class GrpcTranslator:
             polled.is_loading = False
 
     def _load_types(self, key: str, polled: _Polled, received: str) -> None:
-        """Load the types of a query and of the ``received`` messages, and give the agent its request."""
+        """Load the protobuf types of a polled query and of the ``received`` response.
+
+        On success, send the agent the serialized request. On failure, store the reason in ``polled.error``.
+        """
+        # Reuse the descriptor files that are already loaded, unless the node may have restarted.
         files = polled.service.files if polled.service and not polled.is_stale else {}
         was_stale, polled.is_stale = polled.is_stale, False
         try:
@@ -193,13 +204,14 @@ class GrpcTranslator:
             with suppress(InvalidQuery):  # reported when the message is converted again
                 if received:
                     service.body(received)
-                service.request(substitute_height(polled.entry.get("post"), 0))
+                service.request(substitute_height(polled.entry.get("post"), 0))  # any height will do
             # Without ``fetch``, later conversions never wait for the node.
             service.fetch, polled.service = None, service
+            # Unless the query was replaced meanwhile, an empty amendment sends its serialized request.
             if self._polled.get(key) is polled:
                 self.request("amend", {"of": {key: {}}}, LINK_GRACE_S)
         except Exception as error:
-            # Only the agent's own attempts say whether the node is silent now.
+            # Status 0 means no response. Leave it to the agent's own polls to report a silent node.
             is_silent = isinstance(error, CallFailed) and not error.response["status"]
             polled.error = SCHEMA_PENDING if is_silent else _failure_text(_error_response(error))
             polled.is_stale |= was_stale
@@ -217,6 +229,7 @@ class GrpcTranslator:
 
         def fetch(change: Mapping[str, Any]) -> Mapping[str, Any]:
             timeout_s = max(time_left(), MIN_TIMEOUT_S)
+            # ``change`` has the serialized request, which replaces the JSON parameters in ``post``.
             gets = [{**entry, **change, "post": None, "pending": None}]
             replies = self._send("fetch", {"gets": gets, "timeout": timeout_s}, timeout_s + LINK_GRACE_S)
             return dict(replies[_query_key(entry)])
@@ -273,7 +286,10 @@ def _query_key(entry: Mapping[str, Any]) -> str:
 
 
 def _error_response(error: Exception) -> dict[str, Any]:
-    """Describe an error as a response. A server's descriptors can provoke any exception in protobuf."""
+    """Convert an exception to a failed response: its ``status`` (0 if there is none) and reason (``why``).
+
+    Any exception is accepted, because a server's descriptors can make protobuf raise almost anything.
+    """
     if isinstance(error, CallFailed):
         return {**error.response, "why": redact(str(error))[:MAX_REASON_CHARS]}
     is_transient = isinstance(error, TypeMissing | LinkError)
@@ -282,4 +298,5 @@ def _error_response(error: Exception) -> dict[str, Any]:
 
 def _failure_text(response: Mapping[str, Any]) -> str:
     """Format a failed response as ``status CODE: REASON``, leaving out a part that is missing."""
-    return ": ".join(filter(None, (response["status"] and f"status {response['status']}", response["why"])))
+    status_text = f"status {response['status']}" if response["status"] else ""
+    return ": ".join(filter(None, (status_text, response["why"])))

@@ -58,6 +58,7 @@ class Tunnel:
 
     def _run(self) -> None:
         """Forward the gRPC channel's bytes to the agent until either end closes."""
+        # Only the first request tells the agent where to connect. ``why`` is set once the tunnel has closed.
         first_request_fields = {"open": self._target}
         with suppress(OSError), self._accept() as peer:
             while not self.why and (data := peer.recv(1 << 16)):
@@ -65,13 +66,19 @@ class Tunnel:
                 try:
                     self._forward(octets=b64encode(data).decode(), **first_request_fields)
                 except LinkError as error:
-                    self.close(f"TLS: {error}" if "'tls." in str(error) else RELAY_LATE)
-                self._link_s, self._sending_since, first_request_fields = self.link_s, None, {}
+                    names_tls_setting = "'tls." in str(error)
+                    self.close(f"TLS: {error}" if names_tls_setting else RELAY_LATE)
+                # Add this request's duration to the total time spent waiting for the agent.
+                self._link_s, self._sending_since = self.link_s, None
+                first_request_fields = {}
         with suppress(LinkError):
             self._forward(close=True)
 
     def receive(self, event: Mapping[str, Any]) -> None:
-        """Handle a ``forwarded`` event."""
+        """Pass the node's bytes in a ``forwarded`` event to the gRPC channel, or close the tunnel.
+
+        The event has ``why`` if the agent's connection to the node has ended.
+        """
         if "why" in event:
             self.close(event["why"])
         elif event["offset"] != self._received:  # events were dropped during an outage of the link
@@ -85,7 +92,7 @@ class Tunnel:
                 self.close(RELAY_LATE if isinstance(error, BlockingIOError) else "reset")
 
     def close(self, why: str = RELAY_LATE) -> None:
-        """End the connection. The first reason is kept."""
+        """End the connection, and record the reason ``why`` unless there is an earlier one."""
         self.why = self.why or why
         with suppress(OSError):
             self._sock.shutdown(socket.SHUT_RDWR)
