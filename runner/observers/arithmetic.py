@@ -68,7 +68,10 @@ def terms(term: Term) -> Iterator[Term]:
 
 
 def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
-    """Compute a term; return None if an operand is not a number or a divisor is zero."""
+    """Compute a term; return None if an operand is not a number or a divisor is zero.
+
+    ``find`` returns the value at a JSON path, for the operands that are paths.
+    """
     if not isinstance(term, Operation):
         return to_number(find(term)) if isinstance(term, str) else term
     left, right = evaluate(term.left, find), evaluate(term.right, find)
@@ -82,14 +85,17 @@ def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
 
 
 def to_number(value: Any) -> int | float | None:
-    """Convert an operand: ``[height, hash]`` to its height, another list to its length, numeric text to its
-    value.
+    """Convert an operand to a number, or return None if it has no numeric value.
+
+    A block ``[height, hash]`` gives its height, and any other list its length. Decimal and hexadecimal text
+    is parsed. A boolean is not a number.
     """
     if isinstance(value, list):
         return value[0] if [type(item) for item in value] == [int, str] else len(value)
     if not isinstance(value, str):
         return value if type(value) in (int, float) else None
     if match := _NUMBER.fullmatch(value):
+        # The groups are the fraction and the exponent.
         return float(value) if any(match.groups()) else int(value)
     return int(value, 16) if _HEX.fullmatch(value) else None
 

@@ -22,7 +22,10 @@ def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> 
         return read_document(parse_output(body), name, facts, height)
 
     points = mapped.points_of(facts)
-    return Observer(name, 0, "", read, tuple(facts), points=points, request=request, read_at=read)
+    # A command is not sent to a port or a path.
+    return Observer(
+        name, port=0, path="", read=read, facts=tuple(facts), points=points, request=request, read_at=read
+    )
 
 
 def parse_output(text: str) -> Any:

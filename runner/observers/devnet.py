@@ -28,7 +28,9 @@ def read(body: str) -> Reading:
     recent = status.get("recent")
     clock = status.get("clock")
     return Reading(
-        facts, {"finalized": recent} if recent else {}, float(clock) if clock is not None else None
+        facts,
+        points={"finalized": recent} if recent else {},
+        wall_s=float(clock) if clock is not None else None,
     )
 
 

@@ -51,6 +51,7 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
         return
     if tree is not None:
         yield from _call_problems(tree)
+        # A literal in arithmetic must be a number. One with a variable is known only at run time.
         if (
             operand
             and tree["type"] == "literal"
@@ -60,7 +61,8 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
             yield f"{path} is not a number"
     # A derived fact may read only known facts. Check each top-level field that the path needs, except
     # variables.
-    for name in [path.split(".")[0]] if tree is None else _required_fields(tree):
+    top_level_fields = [path.split(".")[0]] if tree is None else _required_fields(tree)
+    for name in top_level_fields:
         if facts is not None and name not in (*facts, "null", "") and "$" not in name:
             yield (
                 f"'{name}' is not a fact of a query or of an earlier item "
@@ -69,6 +71,7 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
 
 
 def _children(node: Any) -> list[Any]:
+    """Return the child nodes of a JMESPath syntax node, without plain values such as slice bounds."""
     return [child for child in node["children"] if isinstance(child, dict)]
 
 
@@ -83,7 +86,8 @@ def _required_fields(node: Any) -> Iterator[str]:
     # fields.
     elif node["type"] != "expref" and node.get("value") != "not_null":
         # In a nested expression such as ``a.b``, only the first child reads the top level.
-        for child in _children(node)[: 1 if node["type"] in _NESTING else None]:
+        top_level_readers = _children(node)[:1] if node["type"] in _NESTING else _children(node)
+        for child in top_level_readers:
             yield from _required_fields(child)
 
 

@@ -23,17 +23,21 @@ class _Unusable(Exception):
 
 
 def facts_in(request: Any) -> list[str]:
-    """Return the names of the facts that a request's strings refer to."""
+    """Return the NAME of each ``$fact.NAME`` in a request's strings, without duplicates."""
     matches = _REFERENCE.finditer(json.dumps(request, default=str))
+    # match[2] is the name. It is None for the escape ``$$``.
     return list(dict.fromkeys(match[2] for match in matches if match[2]))
 
 
 def bind(query: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a query with the facts filled in, or ``pending`` with the reason for waiting."""
+    """Return a query's request fields with each ``$fact.NAME`` replaced by the node's value in ``facts``.
+
+    The result's ``pending`` is None on success. If a fact is unknown or cannot be sent, the result has only
+    ``pending``, with the reason why the query must wait.
+    """
     try:
-        return {key: _substitute_facts(query[key], facts, key) for key in REQUEST_FIELDS if key in query} | {
-            "pending": None
-        }
+        bound = {key: _substitute_facts(query[key], facts, key) for key in REQUEST_FIELDS if key in query}
+        return bound | {"pending": None}
     except _Unusable as error:
         return {"pending": str(error)}
 
@@ -46,6 +50,7 @@ def _substitute_facts(value: Any, facts: Mapping[str, Any], field: str) -> Any:
         return [_substitute_facts(item, facts, field) for item in value]
     if not isinstance(value, str):
         return value
+    # In a match, group 1 is the optional ``0x`` prefix and group 2 the fact's name. ``$$`` has neither.
     full_match = _REFERENCE.fullmatch(value)
     # In a POST body, a reference that is the whole string, without ``0x``, keeps the fact's JSON type.
     if field == "post" and full_match and full_match[2] and not full_match[1]:

@@ -86,18 +86,24 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
 
 def derived_observer(facts: Mapping[str, Any]) -> Observer:
     """Create an observer for derived facts, whose input document is the node's other facts."""
-    return Observer("its facts", 0, "", lambda body: read(_decoded(body), facts), tuple(facts))
+    # No request is sent, so there is no port or path.
+    return Observer(
+        name="its facts", port=0, path="", read=lambda body: read(_decoded(body), facts), facts=tuple(facts)
+    )
 
 
 def _decoded(text: str) -> dict[str, Any]:
     """Parse a node's facts, with sets as sorted lists."""
-    return {
-        name: value if (items := fact_sets.members(value)) is None else items
-        for name, value in json.loads(text).items()
-    }
+    facts = {}
+    for name, value in json.loads(text).items():
+        set_members = fact_sets.members(value)  # None unless the value encodes a set
+        facts[name] = value if set_members is None else set_members
+    return facts
 
 
 class _ExtractedFacts:
+    """The fields of a ``Reading`` under construction."""
+
     def __init__(self) -> None:
         self.facts: dict[str, Any] = {}
         self.points: dict[str, list[list[Any]]] = {}
@@ -180,17 +186,17 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
         elif name == CLOCK or to_scalar(value):  # zero means that the event has not happened yet
             extracted.facts[name] = to_scalar(value)
     else:
+        # A version such as "1.10" must stay text.
         extracted.facts[name] = to_scalar(value, fractions=name != "version")
 
 
 def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:
     """Explain why no fact was found. List the response's keys, since the paths are likely wrong."""
     present_keys = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
-    contents_hint = (
-        f"; its keys are {present_keys}"
-        if present_keys
-        else "; it is empty"
-        if document in ({}, [], None, "")
-        else ""
-    )
+    if present_keys:
+        contents_hint = f"; its keys are {present_keys}"
+    elif document in ({}, [], None, ""):
+        contents_hint = "; it is empty"
+    else:
+        contents_hint = ""
     return f"its response has no value for {', '.join(list(facts)[:6])}{contents_hint}"[:200]

@@ -30,7 +30,7 @@ def parse_json(body: str) -> Any:
 def _describe_non_json(text: str, error: ValueError) -> str:
     """Explain what a response is instead of JSON, given the parser's error."""
     excerpt = "".join(character if character.isprintable() else " " for character in text[:_SHOWN])
-    if text.startswith("\x1f"):
+    if text.startswith("\x1f"):  # the first byte of gzip data
         return "its response is compressed, although compression was not requested"
     if text[0] == "<":
         return f"its response is a web page, not JSON: {excerpt}"
@@ -56,7 +56,16 @@ def http(
         return read_document(response, path, facts, height)
 
     points = mapped.points_of(facts)
-    return Observer(path, port, path, read, tuple(facts), points=points, request=request or {}, read_at=read)
+    return Observer(
+        name=path,
+        port=port,
+        path=path,
+        read=read,
+        facts=tuple(facts),
+        points=points,
+        request=request or {},
+        read_at=read,
+    )
 
 
 def rpc(
@@ -120,6 +129,7 @@ def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int
         name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
     }
     reading, error_reading = mapped.read(answer, readable_facts, asked), _error_reading(error, source)
+    # The error is reported only if a fact was skipped or could not be read.
     if len(readable_facts) == len(facts) and not reading.why:
         return reading
     return replace(reading, why=error_reading.why, error=error_reading.error)
@@ -129,10 +139,9 @@ def _embedded_error(response: Any) -> Any:
     """Return the error of a REST, GraphQL or gRPC gateway response, or a false value."""
     if not isinstance(response, dict):
         return None
-    if response.keys() - {"details", "stacktraces"} == {"code", "message"} and response["code"] not in (
-        0,
-        200,
-    ):
+    # A response of only a code and a message is a status object. Codes 0 (gRPC) and 200 mean success.
+    is_status_object = response.keys() - {"details", "stacktraces"} == {"code", "message"}
+    if is_status_object and response["code"] not in (0, 200):
         return response
     error = response.get("error") or response.get("errors")
     return error[0] if error and isinstance(error, list) else error

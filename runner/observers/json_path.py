@@ -38,11 +38,11 @@ def check(place: str) -> Any:
 def find(document: Any, place: str, asked: int | None = None, *, partial: bool = False) -> Any:
     """Return the value at the JSON path ``place``, or None if it is missing or unknown.
 
-    ``asked`` is the queried height. For ``partial``, see ``three_valued_jmespath.evaluate``.
-
-    The path is tried as a dotted path, then as arithmetic over paths, and then as JMESPath.
+    The path is tried as a dotted path, then as arithmetic over paths, and then as JMESPath. ``asked`` is the
+    queried height. ``partial`` accepts a filtered list that lacks the items for which the filter is unknown.
     """
     if place == ".":
+        # For the key-value lines of a command, the whole response is the original text.
         return document.whole if isinstance(document, KeyValueLines) else document
     if place == QUERIED_HEIGHT:
         return asked

@@ -16,10 +16,11 @@ def groups(pattern: str) -> tuple[str, ...]:
 def log(pattern: str) -> Observer:
     """Create an observer that extracts facts from a matching log line."""
     compiled = re.compile(pattern)
-    facts = {name: name for name in compiled.groupindex}
+    facts = {name: name for name in compiled.groupindex}  # each fact is read from the group of its name
 
     def read(line: str) -> Reading:
         match = compiled.search(line)
         return read_facts(match.groupdict() if match else {}, facts)
 
-    return Observer("its log", 0, "", read, tuple(facts))
+    # A log is not read from a port or a path.
+    return Observer(name="its log", port=0, path="", read=read, facts=tuple(facts))

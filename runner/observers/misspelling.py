@@ -28,7 +28,11 @@ def resembling_name(expected: str, exposed: frozenset[str]) -> str:
 
 
 def labels_resemble(expected: Mapping[str, str], labels: Mapping[str, str]) -> bool:
-    """Return whether a series has each wanted label, apart from a typing error or a wrong label name."""
+    """Return whether a series' ``labels`` nearly match the ``expected`` labels of a selector.
+
+    Each expected value may have a typing error. If the series lacks a label name, the value may appear under
+    any other name.
+    """
     return all(
         _is_typo(value, labels.get(key, ""))
         or (key not in labels and any(_is_typo(value, other) for other in labels.values()))
@@ -37,7 +41,11 @@ def labels_resemble(expected: Mapping[str, str], labels: Mapping[str, str]) -> b
 
 
 def _names_resemble(expected: str, name: str) -> bool:
-    """Allow one typing error, another suffix, a missing namespace, or another order of the words."""
+    """Return whether the metric name ``expected`` may be a misspelling of the exposed ``name``.
+
+    The four tests are, in order: one typing error, a mistyped suffix such as ``_total``, a missing namespace
+    prefix, and another order of the words.
+    """
     expected_family, family = family_of(expected).lower(), family_of(name).lower()
     return (
         _is_typo(expected_family, family)
@@ -57,6 +65,7 @@ def _is_typo(first: str, second: str) -> bool:
         return True
     if max(len(first), len(second)) < _MIN_EDITED_LENGTH or abs(len(first) - len(second)) > 1:
         return False
+    # The strings differ only in their numbers.
     if re.sub(r"\d+", "0", first) == re.sub(r"\d+", "0", second):
         return False
     first_difference = next(
@@ -65,9 +74,7 @@ def _is_typo(first: str, second: str) -> bool:
         if first_char != second_char
     )
     first_rest, second_rest = first[first_difference:], second[first_difference:]
-    # One extra or different character in ``first``, one extra in ``second``, or two swapped.
-    return (
-        first_rest[1:] in (second_rest, second_rest[1:])
-        or first_rest == second_rest[1:]
-        or (first_rest[:2] == second_rest[1::-1] and first_rest[2:] == second_rest[2:])
-    )
+    is_inserted_or_replaced = first_rest[1:] in (second_rest, second_rest[1:])
+    is_omitted = first_rest == second_rest[1:]
+    is_transposed = first_rest[:2] == second_rest[1::-1] and first_rest[2:] == second_rest[2:]
+    return is_inserted_or_replaced or is_omitted or is_transposed

@@ -83,12 +83,14 @@ class Observer:
         try:
             parse_at_height = None if asked is None else self.read_at
             parsed = self.read(body) if parse_at_height is None else parse_at_height(body, asked or 0)
+            # ``before`` is the previous reading, and ``why`` a reading's explanation of missing facts.
             if before is None or (parsed.facts, parsed.points, parsed.why) != (
                 before.facts,
                 before.points,
                 before.why,
             ):
                 return _bounded_reading(parsed)
+            # Nothing changed, so only the node's clock, the starts of ages and the error are updated.
             return Reading(
                 before.facts, before.points, _bounded_wall_s(parsed), parsed.since, before.why, parsed.error
             )
@@ -103,12 +105,14 @@ def _bounded_reading(reading: Reading) -> Reading:
     facts, points, why = {}, {}, reading.why
     for name, value in reading.facts.items():
         try:
+            # Peer lists and IDs have their own length limit, so they are not truncated.
             facts[name] = value if type(value) is str and is_peer_fact(name) else _bounded(value)
             if name in reading.points:
                 points[name] = _bounded_points(reading.points[name])
         except InvalidResponse as error:
             facts.pop(name, None)
             why = why or f"{name} is {error}"
+    # Recent points can be reported without a current value of their fact.
     for name in reading.points.keys() - reading.facts.keys():
         points[name] = _bounded_points(reading.points[name])
     return Reading(
@@ -117,6 +121,7 @@ def _bounded_reading(reading: Reading) -> Reading:
 
 
 def _bounded_wall_s(reading: Reading) -> float | None:
+    """Return the node's own clock time, if reported. Raises InvalidResponse if it is out of range."""
     return None if reading.wall_s is None else float(_bounded(reading.wall_s))
 
 

@@ -24,6 +24,7 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
     # Peer lists, sets and lists of points need a collection; other facts need a single value.
     wants_list = name.startswith(PREFIX) or (isinstance(definition, Mapping) and "not" not in definition)
     if isinstance(definition, Mapping) and "each" in definition:
+        # For a list of blocks, examine its first item, or else the path of the list itself.
         items = find(document, definition["each"], height)
         if items and isinstance(items, list):
             return explain_missing(items[0], name, definition["point"], height)
@@ -40,6 +41,7 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
         if isinstance(value, dict) and not wants_list:
             nested_paths = [candidate for candidate in candidates if candidate.startswith(f"{path}.")]
             return f"'{path}' is a mapping, not a single value", nearest(name, nested_paths)
+    # Every path has a value, so return the reason why the value could not be converted.
     return facts.read(document, {name: definition}, height).why, ""
 
 
@@ -48,7 +50,7 @@ def nearest_series(selector: str, metrics: str) -> str:
     # Metric name → the labels of its first series, in braces. Reversing lets the first one win.
     series = dict(reversed(re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)))
     name = nearest(re.split(r"[{.]", selector)[0], islice(series, _MAX_PATHS))
-    return name and name + series[name]
+    return name + series[name] if name else ""
 
 
 def nearest(wanted: str, paths: Iterable[str]) -> str:
@@ -69,7 +71,7 @@ def _similarity(expected: str, path: str) -> float:
 
 
 def _walk(document: Any) -> Iterator[tuple[str, Any]]:
-    """Yield each path with its value, shallow ones first. The first item represents a list."""
+    """Yield each JSON path in a document with its value, breadth first. Only item 0 of a list is visited."""
     queue = deque([("", document)])
     while queue:
         path, value = queue.popleft()

@@ -30,7 +30,11 @@ def is_peer_fact(name: str) -> bool:
 
 
 def encode(name: str, value: Any) -> str:
-    """Convert an ID, a list, the keys of a mapping or separated text to a fact. Raises InvalidValue."""
+    """Encode a node's ID or peer list as the text of the fact ``name``: sorted entries, space-separated.
+
+    ``value`` is a single ID, a list, a mapping whose keys are the entries, or text separated by commas or
+    spaces. Raises InvalidValue.
+    """
     if isinstance(value, str):
         value = value.replace(",", " ").split()
     elif name == ID_FACT and not isinstance(value, list):
@@ -39,6 +43,7 @@ def encode(name: str, value: Any) -> str:
         raise InvalidValue(f"is not a list of peers: {str(value)[:40]!r}")
     if any(type(entry) not in (str, int) for entry in value):
         raise InvalidValue("has an entry that is not an ID or an address: select one field, as in peers[].id")
+    # Spaces separate the entries, so whitespace inside an entry is removed.
     text = " ".join(sorted({"".join(str(entry).split()) for entry in value} - {""}))
     if len(text) > MAX_LENGTH:
         raise InvalidValue(f"is longer than {MAX_LENGTH:,} characters")

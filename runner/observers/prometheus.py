@@ -64,7 +64,9 @@ def _parse_series(name: str | None, braces: str | None) -> tuple[str, Labels] | 
     while position < len(text.rstrip()):
         match = _LABEL.match(text, position)
         # match[1] is a label name, and match[2] its value. A quoted item without a value is the metric name.
-        if match is None or (match[2] is None and (name or match[1][0] != '"')):
+        if match is None:
+            return None
+        if match[2] is None and (name or match[1][0] != '"'):  # a second name, or a label without a value
             return None
         if match[2] is None:
             name = _unquoted(match[1])
@@ -76,12 +78,15 @@ def _parse_series(name: str | None, braces: str | None) -> tuple[str, Labels] | 
 
 
 def _legacy_name(name: str) -> str:
-    """Spell a name as exporters do for a client that has not asked for quoted names."""
+    """Return a name in the legacy Prometheus character set, with ``_`` for each invalid character.
+
+    Exporters use this spelling unless the client asks for quoted names.
+    """
     return re.sub(r"^[0-9]|[^a-zA-Z0-9_:]", "_", name)
 
 
 class _Scrape:
-    """The kept lines of a response."""
+    """The series of one Prometheus response, as far as the agent forwarded its lines."""
 
     def __init__(self, body: str) -> None:
         """Parse Prometheus text into series by metric name, and note the families in ``# TYPE`` lines."""
@@ -97,12 +102,12 @@ class _Scrape:
                 self._is_malformed = True
 
     def matches(self, name: str, chosen: Labels) -> list[tuple[Labels, str]]:
-        """Return the labels and value of each series that has this name and these labels."""
-        named = self._series.get(_legacy_name(name), ())
+        """Return (labels, sample value) of each series of the metric ``name`` with the labels ``chosen``."""
+        metric_series = self._series.get(_legacy_name(name), ())
         return [
-            series
-            for series in named
-            if all(_label(series[0], key) == value for key, value in chosen.items())
+            (labels, sample)
+            for labels, sample in metric_series
+            if all(_label(labels, key) == value for key, value in chosen.items())
         ]
 
     def lacks(self, name: str, chosen: Labels) -> bool | None:
@@ -115,7 +120,8 @@ class _Scrape:
         has_samples = any(
             _NUMBER.fullmatch(value) for samples in self._series.values() for _, value in samples
         )
-        return True if (self._families or has_samples) and not self._is_malformed else None
+        is_valid_scrape = (self._families or has_samples) and not self._is_malformed
+        return True if is_valid_scrape else None
 
     def near_miss(self, name: str, chosen: Labels, selectors: Collection[tuple[str, Labels]]) -> str:
         """Return a series or metric name that an unmatched selector may be a misspelling of, or an empty
@@ -127,7 +133,10 @@ class _Scrape:
         """
         # The metric exists, so look for a series with similar labels.
         if series := self._family_matches(name, {}):
-            specific_selectors = (selector for selector in selectors if selector[1].keys() >= chosen.keys())
+            # Only a selector with at least the same label names can exclude a series.
+            specific_selectors = (
+                (metric, labels) for metric, labels in selectors if labels.keys() >= chosen.keys()
+            )
             selected = [
                 candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
             ]
@@ -141,6 +150,7 @@ class _Scrape:
         name, family = _legacy_name(name), family_of(_legacy_name(name))
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
             return ""
+        # Exclude the metrics that the query selects, and the families of those that have series.
         names = {_legacy_name(other) for other, _ in selectors}
         names |= {family_of(other) for other in names if other in self._series}
         return resembling_name(name, frozenset({*self._families, *self._series} - names))
@@ -159,7 +169,11 @@ def _label(labels: Labels, name: str) -> str:
 
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
-    """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
+    """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host.
+
+    ``facts`` maps each fact to its selector. A fact is the sample value of one series, the value of one of
+    its labels, or, for ``absent(…)``, whether no series matches. A reading reports only the first problem.
+    """
     parsed_selectors = {fact: parse_selector(selector) for fact, selector in facts.items()}
     names = sorted({name for name, _, _ in parsed_selectors.values()})
     selectors = [(name, required_labels) for name, required_labels, _ in parsed_selectors.values()]
@@ -181,6 +195,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
                     )
                 else:
                     document[fact] = is_absent
+            # Several series are ambiguous, unless a label is read and they agree on its value.
             elif len(matches) > 1 and (label is None or len(values) > 1):
                 problem = (
                     problem
@@ -192,11 +207,13 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         if not document:
             return Reading({}, why=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200])
         reading = read_facts(document, {fact: fact for fact in facts})
-        return Reading(reading.facts, {}, reading.wall_s, reading.since, problem or reading.why)
+        return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
 
     # The agent returns only the lines that begin with one of these prefixes.
     keep = {_legacy_name(name) for name in names}
-    if absences:  # every line that could hide the series, and the evidence that these are metrics
+    if absences:
+        # To prove absence, also keep each line that could hold the series (quoted name, indented, or with
+        # another suffix), and the ``# TYPE`` lines, which show that the response has metrics.
         keep |= {
             "{",
             " ",
@@ -206,12 +223,15 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         }
     elif any(selector.lstrip().startswith("{") for selector in facts.values()):
         keep.add("{")
-    return Observer(path, port, path, read, tuple(facts), request={"keep": sorted(keep)})
+    return Observer(
+        name=path, port=port, path=path, read=read, facts=tuple(facts), request={"keep": sorted(keep)}
+    )
 
 
 def _format_labels(series: list[tuple[Labels, str]]) -> str:
     """Format the labels of the first series as ``{key="value"}``, truncated for a message."""
-    return "{" + ", ".join(f'{key}="{value}"' for key, value in series[0][0].items())[:80] + "}"
+    first_labels, _ = series[0]
+    return "{" + ", ".join(f'{key}="{value}"' for key, value in first_labels.items())[:80] + "}"
 
 
 def _number(text: str) -> float | int:

@@ -75,12 +75,16 @@ class _Interpreter(TreeInterpreter):
     """Whether a filter dropped an item for which its condition is unknown."""
 
     def _is_unknown(self, value: Any) -> bool:
-        """Return whether a value is missing, or is a list that has or may lack an unknown item."""
+        """Return whether a value is unknown: None, a list that contains None, or a possibly incomplete list.
+
+        ``incomplete`` is set once a filter has dropped an item for which its condition was unknown.
+        """
         return value is None or (isinstance(value, list) and (self.incomplete or None in value))
 
     def visit_comparator(self, node: Node, value: Any) -> Any:
         """Compare two values. An unknown operand makes the result unknown, unless compared with null."""
         operands = [self.visit(child, value) for child in node["children"]]
+        # After a filter has dropped an undecidable item (``incomplete``), None may not mean absence.
         compares_with_null = any(map(_is_null, node["children"])) and not self.incomplete
         if not compares_with_null and any(map(self._is_unknown, operands)):
             return None
@@ -97,6 +101,7 @@ class _Interpreter(TreeInterpreter):
         return super().visit_function_expression(_with_operands(node, operands), value)
 
     def visit_not_expression(self, node: Node, value: Any) -> Any:
+        """Evaluate ``!``. The negation of an unknown value (None) is unknown."""
         truth = _truth(self.visit(node["children"][0], value))
         return None if truth is None else not truth
 

@@ -46,6 +46,7 @@ def _parse_text(text: str, fractions: bool) -> Any:
     """Convert text that spells a boolean or a number of at most 64 bits; return other text unchanged."""
     if text in ("true", "false"):
         return text == "true"
+    # A 64-bit integer has at most 20 digits.
     if _WHOLE.match(text) and len(text) <= 20:
         number = int(text)
         return number if abs(number) < MAX_NUMBER else text
@@ -74,6 +75,7 @@ def parse_timestamp(value: Any) -> float | None:
     if isinstance(number, int | float) and not isinstance(number, bool):
         if abs(number) < MIN_UNIX_TIME_S:
             return None
+        # The magnitude reveals the unit: seconds, milliseconds, microseconds or nanoseconds.
         return number / next(divisor for upper_bound, divisor in _UNITS if abs(number) < upper_bound)
     try:
         parsed = datetime.fromisoformat(str(value))

@@ -76,6 +76,7 @@ class Writer:
         record = {"event": event, **fields} if isinstance(event, str) else {**event, **fields}
         if "event" not in record or "t" not in record:
             raise ValueError("an event needs its name ('event') and its time ('t')")
+        # Readers rely on these fields beginning the line.
         head = {"t": record.pop("t"), "wall": record.pop("wall", None), "event": record.pop("event")}
         line = (encode({**head, **record}) + "\n").encode("utf-8", "replace")
         with self._lock:
@@ -98,7 +99,7 @@ class Writer:
                 with contextlib.suppress(OSError):  # a pipe or a special file has nothing to sync
                     os.fsync(self._fd)
                 os.close(self._fd)
-                self._fd = -1
+                self._fd = -1  # marks the journal as closed
 
     def __enter__(self) -> Writer:
         return self
@@ -145,7 +146,11 @@ class Reader:
             raise JournalError(f"{self.path}: the journal cannot be read: {e.strerror}") from None
 
     def _lines(self, file: Any, brief: Callable[[], bool] | None) -> Iterator[dict[str, Any]]:
-        """Yield the event of each line, and set ``torn`` if only the last line is invalid."""
+        """Yield the event of each line, and set ``torn`` if only the last line is invalid.
+
+        Raises JournalError for any other invalid line, and for a journal without events. While ``brief``
+        returns True, the node entries of samples may be omitted.
+        """
         line_number = 0
         deferred_error: JournalError | None = None
         for line in file:
@@ -173,6 +178,7 @@ class Reader:
     def _looks_torn(line: bytes) -> bool:
         """Return whether a line is the beginning of an event whose writing was cut off."""
         prefix = b'{"t":'
+        # The cut may lie inside the prefix, so compare only the length that both have.
         return not line.endswith(b"\n") and line[: len(prefix)] == prefix[: len(line)]
 
     def _event(self, line: bytes, line_number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
@@ -183,6 +189,7 @@ class Reader:
             return JournalError(f"{self.path}:{line_number}: {problem}: {reason}")
 
         try:
+            # ``sample`` is a fast decoder for sample events. It returns None for any other line.
             event = sample(line, brief=bool(brief and brief())) or from_json(line)
         except (ValueError, RecursionError):
             raise invalid("the line is not JSON") from None

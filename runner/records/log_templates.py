@@ -19,4 +19,5 @@ def log_template(line: str) -> str:
     line = line[:MAX_CHARS]
     if line.startswith("{") and ('"msg"' in line or '"message"' in line):
         line = " ".join(_JSON_MESSAGE.findall(line)) or line
+    # Mask each variable token, merge runs of masks such as ``#:#:#``, then normalize the whitespace.
     return " ".join(_SEQUENCE.sub("#", _VARIABLE.sub("#", line)).split())

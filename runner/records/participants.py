@@ -13,9 +13,9 @@ def participants_of(header: Mapping[str, Any]) -> Participants:
     """Index the nodes of a ``run`` event by participant."""
     return Participants(
         NodeInfo(
-            node["name"],
-            node.get("group") or "nodes",
-            0,
+            name=node["name"],
+            group=node.get("group") or "nodes",
+            index=0,
             stake=float(node.get("stake", 1.0)),
             participant=node.get("participant") or "",
             consensus=bool(node.get("consensus")),

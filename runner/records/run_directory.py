@@ -53,6 +53,7 @@ class RunDirectory:
                 try:
                     path.mkdir()
                 except FileExistsError:
+                    # Try the next number only if this name really is taken.
                     if not path.exists() and not path.is_symlink():
                         raise
                     continue

@@ -27,8 +27,10 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
         nodes = raw_fields.pop("nodes")
         event = {name: decode(raw_value) for name, raw_value in raw_fields.items()}
         # For an absent substring, rfind is about ten times faster than a forward search.
+        # A line with a backslash could spell "version" with escapes, so it is decoded in full.
         if brief and b"\\" not in line and line.rfind(b'"version"') < 0:
             return {**event, "nodes": {}}
+        # Many nodes have identical entries, so each distinct text is decoded only once.
         cache: dict[bytes, Any] = {}
         entries = event["nodes"] = {}
         for name, raw_value in decode_shallow(nodes).items():

@@ -277,7 +277,9 @@ class Verdict:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
         for workload in plain["workload"].values():
+            # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
+            # Here and below, optional keys are left out if they are empty or false.
             for part, key in (
                 (workload, "unserved"),
                 (workload["outage"], "ongoing"),
@@ -387,6 +389,7 @@ def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
         k: Latency(**_known_fields(Latency, v)) for k, v in fields.get("latency", {}).items()
     }
     fields["unserved"] = tuple(fields.get("unserved", ()))
+    # ``astray`` has the lost or duplicated writes, and ``at`` the affected nodes.
     anomalies = [_known_fields(Anomaly, a) for a in fields.get("astray", ())]
     fields["astray"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
     return WorkloadVerdict(**fields)
@@ -395,6 +398,7 @@ def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
 def _rounded(value: Any) -> Any:
     """Round floats to three decimals for reproducible output. NaN and infinity become None."""
     if isinstance(value, float):
+        # Adding 0.0 turns -0.0 into 0.0.
         return round(value, 3) + 0.0 if math.isfinite(value) else None
     if isinstance(value, Mapping):
         return {k: _rounded(v) for k, v in value.items()}

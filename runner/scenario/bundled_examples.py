@@ -44,6 +44,7 @@ def example_with(file: Path) -> str | None:
     """Return the example whose default copy would create ``file``, if there is one."""
     try:
         relative = file.relative_to(FOLDER)
+        # The portable scenarios are copied with the example ``local``.
         name = "local" if relative.parts[0] in _PORTABLE else relative.parts[0]
         return name if name in names() and relative in _files(relative.parts[0]) else None
     except (ValueError, IndexError, ExampleError):
@@ -91,5 +92,6 @@ def _same_content(source: Path, target: Path) -> bool:
 def _copy_file(source: Path, target: Path) -> None:
     """Copy a file, keeping only its executable bit: the copy must be writable in any case."""
     target.parent.mkdir(parents=True, exist_ok=True)
-    target.touch(0o777 if source.stat().st_mode & 0o100 else 0o666, exist_ok=False)
+    is_executable = source.stat().st_mode & 0o100
+    target.touch(0o777 if is_executable else 0o666, exist_ok=False)
     target.write_bytes(source.read_bytes())

@@ -74,7 +74,10 @@ class ToolkitFields(Values):
 
 
 def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> Toolkit:
-    """Parse the ``chaostoolkit`` key, adding the scenario's parameters to its configuration."""
+    """Parse the ``chaostoolkit`` key, adding the scenario's parameters to its configuration.
+
+    Rollbacks, controls and configuration probes run external code, so each is recorded in the context.
+    """
     if raw is None:
         return Toolkit(configuration=dict(parameters))
     fields = validate_model(ToolkitFields, raw, (KEY,), context.report, what=f"'{KEY}'")
@@ -91,6 +94,7 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
     for name, value in fields.configuration.items():
         if isinstance(value, dict) and value.get("type") == "probe":
             loc = (KEY, "configuration", name)
+            # Apart from its ``tolerance``, a probe has the fields of an activity.
             probe = {key: setting for key, setting in value.items() if key != "tolerance"}
             if (
                 validate_model(Activity, probe, loc, context.report, what=f"the probe for '{name}'")
@@ -134,12 +138,18 @@ def redacted_secrets(secrets: Mapping[str, Any], within: str = "") -> Iterator[s
 
 
 def is_toolkit_syntax(loc: Loc, value: Any) -> bool:
-    """Return whether the value is in Chaos Toolkit syntax, and so exempt from substitution."""
+    """Return whether the value is in Chaos Toolkit syntax, and so exempt from substitution.
+
+    This applies to the top-level ``chaostoolkit`` section, a step's ``activity``, and a ``probe`` inside a
+    condition. ``loc`` is the value's document path.
+    """
     if not isinstance(value, dict):
         return False
     if loc[-1] != "probe":
+        # The section itself, or the path ("timeline", index, "activity").
         return loc == (KEY,) or (len(loc) == 3 and loc[0] == "timeline" and loc[2] == "activity")
     if loc[0] == "timeline":
+        # A probe below a step's ``when``, ``until`` or ``roll``.
         return len(loc) > 3 and loc[2] in _EXPRESSIONS
     return loc[0] in ("expect", "abort", "define") and len(loc) > 2
 
@@ -153,10 +163,7 @@ def variables(data: Any) -> Iterator[str]:
             yield from variables(child)
     elif isinstance(data, dict):
         configuration = data.get("configuration")
-        yield from (
-            (name for name in configuration if isinstance(name, str))
-            if isinstance(configuration, list)
-            else ()
-        )
+        if isinstance(configuration, list):
+            yield from (name for name in configuration if isinstance(name, str))
         for child in data.values():
             yield from variables(child)

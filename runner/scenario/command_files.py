@@ -68,17 +68,15 @@ class CommandFiles:
     def _dependencies(self, path: str) -> list[str]:
         """Return the files that a shell or Python script uses; none for any other file."""
         is_shell = path in self._sourced or path.endswith(".sh")
+        # System programs and the launchers of version managers, such as pyenv, are not followed.
         if path.startswith(SYSTEM) or _SHIM.search(path) or not (is_shell or is_program(path)):
             return []
         try:
             with open(path, encoding="utf-8", errors="replace") as file:
                 first_line = file.readline(200)
                 shebang = first_line if first_line.startswith("#!") else ""
-                text = (
-                    first_line + file.read(_SCRIPT_BYTES)
-                    if shebang or is_shell or path.endswith(".py")
-                    else ""
-                )
+                is_script = shebang or is_shell or path.endswith(".py")
+                text = first_line + file.read(_SCRIPT_BYTES) if is_script else ""
         except OSError:
             return []
         if path.endswith(".py") or "python" in shebang:
@@ -86,11 +84,16 @@ class CommandFiles:
                 _add_search_paths(self._python_path, [os.path.dirname(path)])
             return self._python_dependencies(text, os.path.dirname(path))
         if is_shell or re.search(r"sh\b", shebang):
+            # Comments and the targets of output redirections name no inputs, so they are removed first.
             return self._shell_dependencies(_NOT_READ.sub("", text), os.path.dirname(path))
         return []
 
     def _shell_dependencies(self, text: str, script_folder: str, argv: Sequence[str] = ()) -> list[str]:
-        """Return the files that a script names, or a command line if its ``argv`` is given."""
+        """Return the files that a shell script names, or a command line if its ``argv`` is given.
+
+        Also record the folders that it names, the files that it sources, and the import paths that it sets.
+        """
+        # Each target of ``cd`` becomes a possible working directory (``_bases``).
         for target in _CD.findall(text):
             _add_search_paths(
                 self._bases,
@@ -104,17 +107,19 @@ class CommandFiles:
         tokens = _TOKEN.findall(text)
         names = [*argv, *tokens] if argv else _path_tokens(text)
         paths = self._candidate_paths(names, bases)
+        # A script's folders count only below the working folder, but those on the command line always do.
         self.folders.update(
             path
             for path in paths
             if os.path.isdir(path) and path not in bases and (argv or self._is_local(path))
         )
         files = list(filter(os.path.isfile, paths))
-        if self._search:
+        if self._search:  # look for programs in PATH too
             bare_names = {name for name in names if "/" not in name}
             files += filter(
                 None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare_names))
             )
+        # ``python -m MODULE`` runs a local module, or else one that is installed with the interpreter.
         for module in (name for option, name in pairwise(tokens) if option == "-m"):
             local_files = self._module_files(f"{module}.__main__", self._import_roots(script_folder))
             files += local_files or self._module_files(f"{module}.__main__", list(_site_packages(files)))
@@ -124,11 +129,12 @@ class CommandFiles:
         """Return the files of the modules that Python source code imports."""
         self._add_import_paths(text, script_folder)
         files, roots = [], self._import_roots(script_folder)
+        # ``marker`` is empty unless the script belongs to an installed package.
         site_prefix, marker, package_path = script_folder.partition("/site-packages/")
         for dots, package, imported in _IMPORT.findall(text):
             for name in re.findall(r"[\w.*]+", imported):
                 module = f"{package}.{name}".strip(".")
-                if dots:
+                if dots:  # a relative import, in which each further dot goes up one folder
                     files += self._module_files(module, [script_folder + "/.." * (len(dots) - 1)])
                 # A module of an installed package is followed only within that same package.
                 elif marker and module.partition(".")[0] == package_path.partition("/")[0]:
@@ -175,9 +181,9 @@ def _path_tokens(text: str) -> list[str]:
 
 def _add_search_paths(search_paths: list[str], paths: Iterable[str]) -> None:
     """Append the new paths to ``search_paths``, up to ``_MAX_BASES`` entries in total."""
-    search_paths += [path for path in paths if path not in search_paths][
-        : max(0, _MAX_BASES - len(search_paths))
-    ]
+    new_paths = [path for path in paths if path not in search_paths]
+    free_slots = max(0, _MAX_BASES - len(search_paths))
+    search_paths += new_paths[:free_slots]
 
 
 def _site_packages(files: Sequence[str]) -> Iterator[str]:

@@ -43,18 +43,22 @@ def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, contex
     if driver is not None and driver not in deploy.backend.drivers:
         text = f"'{deploy.kind}' needs driver {' or '.join(deploy.backend.drivers)}, not {driver}"
         context.report.add((*deploy_loc, deploy.kind), text, key=True)
-    for key in (key for key in deploy.backend.generated if key in network):
+    for key in deploy.backend.generated:  # the driver settings that the back end chooses itself
+        if key not in network:
+            continue
         text = (
             f"'{key}' cannot be set with 'deploy.{deploy.kind}', because each trial gets its own: remove it"
         )
         context.report.add((*loc, key), text, key=True)
     for key, value in verbatim.items():
+        # Any variable that remains after removing ``$deployment`` and ``$$`` is unavailable here.
         if variable := re.search(r"\$[a-z][a-z0-9_]*", str(expand(value, "", dollar=""))):
             text = f"'{variable[0]}' is not available in 'deploy': use parameters and ${VARIABLE}"
             context.report.add((*deploy_loc, key), text)
+    # Record the deployment's commands as external programs.
     for key in ("up", "down", "logs"):
         if argv := getattr(deploy, key):
-            position = context.report.where((*deploy_loc, key), False)
+            position = context.report.value_position((*deploy_loc, key))
             context.programs.append(
                 ForeignProgram("deploy", key, " ".join(argv).replace("$$", "$"), position)
             )
@@ -63,7 +67,7 @@ def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, contex
 
 
 def generated_settings(network: Mapping[str, Any]) -> set[str]:
-    """Return the driver settings that the network's back end provides."""
+    """Return the keys of the driver settings that the back end in ``network.deploy`` sets for each trial."""
     raw = network.get("deploy")
     return {
         key

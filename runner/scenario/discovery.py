@@ -56,10 +56,12 @@ def read_discovered(
         context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
     unsupported = {**UNSUPPORTED_KEYS, **kind.refused}
+    # A deployed network can name its nodes in advance. Some back ends can also upgrade or delay them.
     if "deploy" in network:
         del unsupported["names"]
-        for key in _REPLACEMENT_KEYS if replaces_nodes(network) else ():
-            del unsupported[key]
+        if replaces_nodes(network):
+            for key in _REPLACEMENT_KEYS:
+                del unsupported[key]
     for key in (key for key in raw if key in unsupported):
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {unsupported[key]}"
         context.report.add((*loc, key), text, key=True)
@@ -74,6 +76,7 @@ def read_discovered(
     if fields is None:
         return None
     collect(fields, verbatim, loc, context)
+    # Settings that the deployment will generate count as present.
     for text, path in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
         context.report.add((*loc, *path), text, key=True)
     _check_fields(fields, verbatim["find"], loc, context)
@@ -87,7 +90,7 @@ def read_discovered(
         layer=None,
         made=with_observe(group, raw, loc, context),
         named=fields.group is not None,
-        sure=bool(group.members),
+        sure=bool(group.members),  # whether the members are known
     )
 
 
@@ -99,6 +102,7 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
     """
     for keys, text in _strings_in(find):
         text_loc = (*loc, "find", *keys)
+        # ``$deployment`` is the only variable that is allowed, so it is removed first.
         if "$" in expand(text, ""):
             problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(text_loc, problem)
@@ -140,7 +144,11 @@ def _strings_in(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[st
 
 
 def _build_group(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
-    """Build a group from its discovered nodes, or from its ``names`` before discovery."""
+    """Build a group from its discovered nodes, or from its ``names`` before discovery.
+
+    ``fields.found`` has the discovered nodes, and ``find`` is the selector as written. ``stay_down`` lists
+    the nodes that cannot be restarted after a kill.
+    """
     nodes = fields.found or [DiscoveredNode(name=name) for name in fields.names or ()]
     images = {name: version.image for name, version in (fields.versions or {}).items()}
     return Group(

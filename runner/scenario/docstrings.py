@@ -30,6 +30,7 @@ def first_sentence(text: str) -> str:
 def field_descriptions(cls: type[BaseModel]) -> dict[str, str]:
     """Return the description of each field by its scenario key. It is empty for an undocumented field."""
     descriptions: dict[str, str] = {}
+    # Visit the base classes first, so that a subclass overrides their descriptions.
     for base in reversed(cls.__mro__[: cls.__mro__.index(BaseModel)]):
         descriptions |= attribute_docstrings(base.__module__).get(base.__name__, {})
     return {
@@ -49,6 +50,7 @@ def attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
     for cls in (node for node in tree.body if isinstance(node, ast.ClassDef)):
         for pair in pairwise(cls.body):
             match pair:
+                # An annotated attribute that is followed by a string literal.
                 case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
                     docstrings.setdefault(cls.name, {})[name] = " ".join(text.split())
     return docstrings

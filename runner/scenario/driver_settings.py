@@ -38,9 +38,8 @@ def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context:
     for key, description in fields.needed.items():
         if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, driver_fields):
             context.report.add(loc, f"'{key}' is missing in the network: {description}")
-    verbatim_keys = [
-        name for name in driver_fields if not isinstance(raw.get(name), list)
-    ]  # list items have numeric fields
+    # Values are kept as written, except in lists, whose items have numeric fields.
+    verbatim_keys = [name for name in driver_fields if not isinstance(raw.get(name), list)]
     verbatim = restore_source_text(
         {name: raw[name] for name in driver_fields if name in raw}, loc, verbatim_keys, context
     )

@@ -77,7 +77,11 @@ class ParsedExpectation:
 
 
 def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedExpectation | None:
-    """Parse the expectation at ``loc``. Its name is empty unless the scenario specifies one."""
+    """Parse the expectation at ``loc``, and add problems to the context's report.
+
+    Return None if it has no phase. If it is invalid in another way, the result's ``made`` may be None. Its
+    name is empty unless the scenario specifies one. ``line`` is its line in the scenario file.
+    """
     if not isinstance(raw, dict):
         context.report.add(
             loc, "an expectation must be a mapping, such as {after: split, within: 15s, that: connected}"
@@ -91,9 +95,8 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
     if phase is None:
         return None
     if key not in raw and not misspelt(key, raw, _KEYS):
-        context.report.add(
-            loc, f"'that' is missing: what must hold {phase} {format_value(raw[phase]).strip(chr(39))}?"
-        )
+        phase_value = format_value(raw[phase]).strip("'")
+        context.report.add(loc, f"'that' is missing: what must hold {phase} {phase_value}?")
     if fields is None:
         return ParsedExpectation(loc, phase, raw, None)
     collect(fields, raw, loc, context)
@@ -106,16 +109,16 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
     if expression is None or (not step_reference and phase != "always"):
         return ParsedExpectation(loc, phase, raw, None)
     expectation = Expectation(
-        fields.name or "",
-        phase,
-        expression,
-        step_reference,
-        fields.within,
-        fields.hold,
-        fields.missing,
-        fields.despite or (),
-        line,
-        fields.tolerate,
+        name=fields.name or "",
+        phase=phase,
+        that=expression,
+        of=step_reference,
+        within=fields.within,
+        hold=fields.hold,
+        missing=fields.missing,
+        despite=fields.despite or (),
+        line=line,
+        tolerate=fields.tolerate,
     )
     return ParsedExpectation(loc, phase, raw, expectation)
 
@@ -129,11 +132,13 @@ def _read_phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | N
             f"an expectation takes one phase, but has both {phase_keys[0]} and {extra}",
             key=True,
         )
+    # A misspelt phase is reported as an unknown key instead.
     if not phase_keys and any(misspelt(phase, raw, _KEYS) for phase in PHASES):
         return None
     if not phase_keys:
         context.report.add(loc, "an expectation needs a phase: before, during, after or always")
         return None
+    # Return the first phase key, as a value of the type ``Phase``.
     return next(phase for phase in PHASES if phase == phase_keys[0])
 
 
@@ -166,7 +171,10 @@ def _check_fields_for_phase(phase: Phase, raw: Mapping[str, Any], loc: Loc, cont
 
 
 def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
-    """Parse one abort condition."""
+    """Parse one abort condition.
+
+    An invalid ``when`` is reported and replaced by a placeholder, so that the other fields are still checked.
+    """
     if not isinstance(raw, dict):
         context.report.add(loc, "an abort condition must be a mapping, such as {when: height < 3, hold: 30s}")
         return None

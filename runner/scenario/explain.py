@@ -191,6 +191,7 @@ def explain(topic: str) -> dict[str, Any]:
             or INSTALLED.problem(topic)
         ):
             raise UnknownTopic(plugin_problem)
+        # Try a synonym, and then a topic that has a field of this name.
         topic = topic_for(topic) or _topic_of_field(topic) or topic
     if topic == "devnet":
         return _describe_devnet()
@@ -227,6 +228,7 @@ def explain(topic: str) -> dict[str, Any]:
 
 
 def _plugin_source(registry: Registry[Any], name: str) -> dict[str, str]:
+    """Return ``{"plugin": its source}`` if a plug-in provides the name, otherwise an empty mapping."""
     return {"plugin": plugin.source} if (plugin := registry.plugin(name)) else {}
 
 
@@ -237,6 +239,7 @@ def _topic_of_field(word: str) -> str | None:
     preferred = {name: _PARTS[name] for name in ("expect", "step", "targets")}
     classes = {
         **preferred,
+        # A name with a space is a mapping that occurs only inside another section.
         **{name: cls for name, cls in _PARTS.items() if " " not in name},
         **faults.fault.catalogue(),
         **runner.predicates.predicate.catalogue(),

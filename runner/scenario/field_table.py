@@ -29,7 +29,7 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
     descriptions = field_descriptions(cls)
     rows = []
     for name, field in schema.get("properties", {}).items():
-        # Split off a "Default: …." sentence; ``default`` is then [its value, the text after it].
+        # Split off a "Default: …." sentence. ``default`` is [its value, the text after it], or empty.
         description, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
         type_name = _type_name(field, topics) or "any value"
         rows.append(
@@ -51,7 +51,7 @@ def _format_default(value: Any, type_name: str) -> str:
         return ""
     if isinstance(value, bool):
         value = str(value).lower()
-    elif isinstance(value, dict) and "unit" in value:
+    elif isinstance(value, dict) and "unit" in value:  # a duration
         value = f"{value['value']:g}{value['unit']}"
     elif isinstance(value, float):
         value = f"{100 * value:g}%" if "%" in type_name else f"{value:g}"
@@ -59,10 +59,15 @@ def _format_default(value: Any, type_name: str) -> str:
 
 
 def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
-    """Summarize the values that a JSON Schema accepts. The result is empty if it accepts anything."""
+    """Return a short name for the values that a field's JSON Schema accepts; empty if it accepts anything.
+
+    ``topics`` maps the class names of nested models to the ``explain`` topics that describe them.
+    """
     if "$ref" in field:
         topic = topics.get(field["$ref"].rsplit("/", 1)[1])
-        return _SELECTOR if topic == "targets" else f"mapping (see '{topic}')" if topic else "mapping"
+        if topic == "targets":
+            return _SELECTOR
+        return f"mapping (see '{topic}')" if topic else "mapping"
     if "enum" in field or "const" in field:
         return ", ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
     if alternatives := field.get("anyOf") or field.get("oneOf"):
@@ -72,9 +77,11 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
             if alternative.get("type") != "null"
         )
         return _union([name for name in names if name])
+    # The schema of a condition has no type, only the title "that".
     kind = field.get("type", "condition" if field.get("title") == "that" else "")
     if isinstance(kind, list):
         return " or ".join(kind).replace("array", "list") if "array" in kind else "string"
+    # Name the type after the form of its examples, as in "duration (``20s``)".
     if examples := field.get("examples"):
         type_names = (
             type_name

@@ -9,6 +9,6 @@ from runner.scenario import overrides, yaml_parser
 
 def top_level_keys(file: Path) -> frozenset[str]:
     """Return a YAML file's top-level keys; none if it is unreadable or not a mapping."""
-    raw = overrides.read_file(file, str(file), [])
+    raw = overrides.read_file(file, shown=str(file), problems=[])
     data = None if raw is None else yaml_parser.read(raw, str(file)).data
     return frozenset(data if isinstance(data, dict) else ())

@@ -29,7 +29,11 @@ def unix_time(value: Any) -> float | None:
 def read_genesis(
     raw: Any, loc: Loc, setup: Iterable[Setup], facts: Collection[str] | None, context: Context
 ) -> str | None:
-    """Validate the genesis and return it as text. ``facts`` is None if the available facts are unknown."""
+    """Return ``network.genesis`` as text, and report it unless it is a timestamp or a known name.
+
+    The known names are ``start``, the variables that ``setup`` saves, and ``facts``. Nothing is reported if
+    ``facts`` is None, which means that the available facts are unknown.
+    """
     if raw is None:
         return None
     text = str(raw)
@@ -41,7 +45,11 @@ def read_genesis(
 
 
 def check_protocol_times(network: Network, context: Context) -> None:
-    """Report protocol times that cannot be resolved because the network has no genesis."""
+    """Report protocol times that cannot be resolved because the network has no genesis.
+
+    A protocol time is a start time (``moment``) such as ``next epoch`` or ``epoch 3``. The devnet needs no
+    genesis.
+    """
     if network.genesis is not None or any(group.use == "devnet" for group in network.groups):
         return
     for mention in context.mentions:

@@ -40,6 +40,7 @@ def parse_graph(text: str, names: Collection[str]) -> GraphFile:
             raise ValueError(f"the file is in {name} format: export it as GraphML, GML or an edge list")
     if text.lstrip().startswith("<"):
         return _parse_with_networkx("GraphML", _parse_graphml, text)
+    # JSON begins with an object or a list of containers, or has a "nodes" list.
     if re.match(r'\s*(\{|\[\s*[\[{"])', text) or re.search(r'"nodes"\s*:\s*\[', text):
         return _parse_with_networkx("node-link JSON", _parse_node_link, text)
     if _GML.search(text):
@@ -84,6 +85,7 @@ def _parse_gml(text: str) -> nx.Graph[Any]:
 
 
 def _parse_node_link(text: str) -> nx.Graph[Any]:
+    """Parse a graph in the node-link JSON format of networkx and D3. Raises ValueError."""
     import networkx as nx
 
     data = json.loads(text)

@@ -36,6 +36,7 @@ class _Row(NamedTuple):
 def parse_table(text: str, names: Collection[str]) -> Edges:
     """Return the edges, with every vertex as a key. ``names`` are the nodes that the graph is for."""
     rows = list(_rows(unicodedata.normalize("NFC", text), names))
+    # Lines of the form "VERTEX: NEIGHBOURS".
     if any(row.has_colon for row in rows):
         return _edges(rows)
     if cause := _other_layout([row.cells for row in rows], names):
@@ -44,6 +45,7 @@ def parse_table(text: str, names: Collection[str]) -> Edges:
         return _edges([_endpoint_cells(row, columns) for row in rows[1:]])
     if _is_adjacency_list(rows, names):
         return _edges(rows)
+    # An edge list without a header has its source and target in the first two columns.
     return _edges([_endpoint_cells(row, (0, 1)) for row in rows])
 
 
@@ -58,8 +60,10 @@ def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
                 f"line {number} of the file has the spreadsheet error {error[1]}: correct that cell"
             )
         masked = re.split("[#{]", masked, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
+        # Skip other styles of comment, and the "sep=" line of Excel.
         if masked.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", masked):
             continue
+        # In "VERTEX: NEIGHBOURS", the vertex is split off and becomes the first cell.
         colon = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)
         start = colon.end() if colon else 0
         try:
@@ -91,6 +95,7 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
     """Return the source and target columns if the first row is a header, otherwise None."""
     header, body = rows[0].cells, [row.cells for row in rows[1:]]
     endpoints = {cell for cells in body for cell in cells[:2]}
+    # Normalize the possible column titles. A cell that is a vertex or a node name is not a title.
     titles = [
         "" if cell in endpoints or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header
     ]
@@ -99,11 +104,14 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
         for pattern in (_SOURCE, _TARGET)
     )
     if source is not None and target is not None:
-        has_row_names = bool(body) and all(len(cells) == len(header) + 1 for cells in body)  # as R writes
-        return source + has_row_names, target + has_row_names
+        # R writes a first column of row names without a title, which shifts the other columns by one.
+        has_row_names = bool(body) and all(len(cells) == len(header) + 1 for cells in body)
+        shift = 1 if has_row_names else 0
+        return source + shift, target + shift
     if not header[0] and len(header) == 3:  # the index column of pandas and R
         return 1, 2
     body_cells = {cell for cells in body for cell in cells}
+    # A first row that names a vertex or a node is an edge.
     if not body or any(cell in body_cells or cell in names for cell in header[:2]):
         return None
     # Without known titles, the first row is a header only if its cells differ in kind from the vertices.
@@ -117,13 +125,18 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
 
 
 def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
-    """Describe a layout that would be misread as edges, or return an empty string."""
+    """Describe a table layout that would be misread as an edge list, or return an empty string.
+
+    The description begins an error message, which the caller ends with advice. ``names`` are the node names.
+    """
+    # The matrix may have a row and a column of labels.
     if _is_matrix(rows) or _is_matrix([cells[1:] for cells in rows[1:]]):
         return "the file looks like an adjacency matrix; if it is an edge list"
     vertices = {cell for cells in rows[1:] for cell in cells[:2]}
     if len(rows) > 2 and list(rows[0]) == [str(len(vertices)), str(len(rows) - 1)]:
         return "the first line may count the vertices and edges; remove it or, if it is an edge"
     if rows and all(len(cells) > 2 for cells in rows):
+        # Lines of the form "SOURCE RELATION TARGET", in which a few words recur in the middle column.
         first, middle, last = ({cells[column] for cells in rows} for column in range(3))
         is_relation = middle.isdisjoint(first | last) and {_cell_kind(cell, names) for cell in middle} == {
             "text"
@@ -147,26 +160,30 @@ def _cell_kind(cell: str, names: Collection[str]) -> str:
 
 
 def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
-    """Decide whether the cells after the second of each row are neighbours, or attributes of an edge."""
+    """Return whether the rows are "VERTEX NEIGHBOUR NEIGHBOUR …" rather than "SOURCE TARGET WEIGHT …".
+
+    The two layouts differ only in the meaning of the extra cells after the second. ``names`` are the node
+    names. Raises ValueError if the layout cannot be determined.
+    """
     neighbours_by_vertex = {row.cells[0]: row.cells[1:] for row in rows}
     endpoints = {cell for row in rows for cell in row.cells[:2]}
     extra_cells = {cell for row in rows for cell in row.cells[2:]}
-    has_unique_first_cells, is_ragged = (
-        len(neighbours_by_vertex) == len(rows),
-        len({len(row.cells) for row in rows}) > 1,
-    )
+    has_unique_first_cells = len(neighbours_by_vertex) == len(rows)
+    is_ragged = len({len(row.cells) for row in rows}) > 1
+    # The extra cells are neighbours if one names a node, or if row lengths vary and each vertex has one row.
     if not extra_cells.isdisjoint(names) or (
         has_unique_first_cells and is_ragged and neighbours_by_vertex.keys() >= endpoints | extra_cells
     ):
         return True
-    if not (
-        extra_cells
-        and {_cell_kind(cell, names) for cell in extra_cells}
-        <= {_cell_kind(cell, names) for cell in endpoints}
-    ):
+    # Neighbours must be of the same kind as the vertices, such as integers.
+    extra_kinds = {_cell_kind(cell, names) for cell in extra_cells}
+    endpoint_kinds = {_cell_kind(cell, names) for cell in endpoints}
+    if not (extra_cells and extra_kinds <= endpoint_kinds):
         return False
+    # Known vertices that are not numbers cannot be weights.
     if extra_cells <= endpoints and not any(map(NUMBER.fullmatch, extra_cells)):
         return True
+    # An adjacency list has one row per vertex, and repeats no vertex within a row.
     if not has_unique_first_cells or any(len(set(row.cells)) < len(row.cells) for row in rows):
         return False
     pairs = {(a, peer) for a, peers in neighbours_by_vertex.items() for peer in peers}
@@ -199,6 +216,7 @@ def _unify_numbers(rows: Sequence[_Row]) -> Sequence[_Row]:
     cells = dict.fromkeys(cell for row in rows for cell in row.cells)
     if not all(NUMBER.fullmatch(cell) and _FLOAT_SPELLING.fullmatch(cell) for cell in cells):
         return rows
+    # Longer spellings come first, so that the shortest spelling of each number overwrites them.
     shortest = {Decimal(cell): cell for cell in sorted(cells, key=len, reverse=True)}
     spelling = {cell: cell if cell.isdecimal() else shortest[Decimal(cell)] for cell in cells}
     return [row._replace(cells=[spelling[cell] for cell in row.cells]) for row in rows]

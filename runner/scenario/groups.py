@@ -104,7 +104,7 @@ class GroupFields(Values):
 
     @model_validator(mode="after")
     def _names_of_many(self) -> GroupFields:
-        """Reject a name prefix without a node count."""
+        """Reject ``names``, the prefix of numbered node names, without a node ``count``."""
         if self.names is not None and self.count is None:
             raise ValueError("'names' is a prefix for numbered nodes: add 'count'")
         return self
@@ -182,7 +182,10 @@ def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) 
 
 
 def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> ParsedGroup | None:
-    """Parse a group of started or attached nodes."""
+    """Parse and check a group of nodes that Seatrial starts or attaches to.
+
+    Problems are added to the context's report. Return None if the fields cannot be parsed at all.
+    """
     if not isinstance(raw, dict):
         context.report.add(
             loc,
@@ -190,8 +193,10 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
             f"write {{group: miners, names: m, count: 4, use: devnet}}",
         )
         return None
+    # A missing or unknown driver is assumed to start its nodes.
     starts_nodes = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
     rejected_keys = reject_attach_keys(raw, loc, context) if starts_nodes else set()
+    # Commands and paths keep their source text, such as 1.10. ``observe`` is parsed separately below.
     verbatim = restore_source_text(
         {
             field_name: value
@@ -237,12 +242,14 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
         _check_program(fields, verbatim, loc, context)
     check_ready(fields.ready, loc, context)
     # Only a network with an inventory of remote hosts needs absolute paths.
-    for key in ("data", "log") if context.hosts is not None else ():
-        if (path := getattr(fields, key)) is not None and not path.startswith("/"):
-            text = f"'{path}' is a path on the node's host and must be absolute"
-            context.report.add((*loc, key), text)
+    if context.hosts is not None:
+        for key in ("data", "log"):
+            if (path := getattr(fields, key)) is not None and not path.startswith("/"):
+                text = f"'{path}' is a path on the node's host and must be absolute"
+                context.report.add((*loc, key), text)
     group = _build_group(fields, verbatim, loc, members, hosts, context)
     group = with_observe(group, raw, loc, context)
+    # The node names are reliable only if each key that determines them is valid or absent, and not misspelt.
     are_members_known = all(
         (key not in raw and not misspelt(key, raw, keys_of(GroupFields)))
         or (key in raw and getattr(fields, key) is not None)
@@ -250,7 +257,14 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     )
     named = fields.group is not None
     return ParsedGroup(
-        loc, fields.group or "nodes", members, fields.use, fields.layer, group, named, are_members_known
+        loc,
+        name=fields.group or "nodes",
+        members=members,
+        use=fields.use,
+        layer=fields.layer,
+        made=group,
+        named=named,
+        sure=are_members_known,
     )
 
 
@@ -341,7 +355,11 @@ def _check_bug_names(bugs: Sequence[str], raw: Any, loc: Loc, context: Context) 
 
 
 def bugs_folder(path: str | None, loc: Loc, context: Context) -> Path | None:
-    """Resolve ``bugs_path`` against the file's folder, or the working directory for an override."""
+    """Return the folder of custom devnet bugs that the group at ``loc`` names in ``bugs_path``, if any.
+
+    A relative path is resolved against the file's folder, or the working directory for a command-line
+    override.
+    """
     if path is None:
         return None
     return resolve_path(path, (*loc, "bugs_path"), context)
@@ -361,6 +379,7 @@ def _build_group(
     folder = bugs_folder(fields.bugs_path, loc, context)
     if stakes is None or zones is None:
         return None
+    # ``about_hosts`` has the inventory entries, which give the nodes their labels and default zones.
     known_hosts = [context.about_hosts[host] for host in hosts if host in context.about_hosts]
     if fields.zones is None and known_hosts:
         zones = tuple(host.zone or "" for host in known_hosts)

@@ -23,15 +23,23 @@ SOURCES = ("inventory", "terraform", "consul")
 
 
 def resolve_path(path: str, loc: Loc, context: Context) -> Path:
-    """Resolve a path against the file's folder, or the working directory for an override."""
-    position = context.report.where(loc, False)
-    return ((Path(os.getcwd()) if position.file.startswith("--") else context.folder) / path).resolve()
+    """Make the path at ``loc`` absolute.
+
+    A path from a command-line option such as ``--set`` is relative to the working directory. Any other path
+    is relative to the folder of the network's file.
+    """
+    position = context.report.value_position(loc)
+    is_from_option = position.file.startswith("--")
+    base = Path(os.getcwd()) if is_from_option else context.folder
+    return (base / path).resolve()
 
 
 def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context: Context) -> None:
-    """Replace the inventory source with the resolved hosts in ``network`` and ``place``.
+    """Look up the hosts of an ``ssh`` network, and record them in the context.
 
-    ``place`` holds the driver settings. A stored run thus keeps its hosts even if the source changes.
+    The source (inventory, Terraform or Consul) is replaced by the resulting list of hosts, both in the raw
+    ``network`` and in its driver settings ``place``. A stored run thus keeps its hosts even if the source
+    changes.
     """
     if network.get("driver") != "ssh":
         return
@@ -131,7 +139,8 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
 
 def _normalize_address(address: str) -> str:
     """Normalize an address: lower case, without scheme and trailing slash."""
-    return address.strip().partition("://")[2 if "://" in address else 0].rstrip("/").lower()
+    without_scheme = address.strip().split("://", maxsplit=1)[-1]
+    return without_scheme.rstrip("/").lower()
 
 
 def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
@@ -157,7 +166,7 @@ def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
         raise InventoryError(f"the Consul token is missing: {origin} is empty or unset")
     if not (value.isascii() and value.isprintable()):
         raise InventoryError(f"the Consul token in {origin} is invalid: expected one line of printable ASCII")
-    return register(value)
+    return register(value)  # so that the token is redacted from the output
 
 
 def _read_ansible_inventory(path: str, loc: Loc, context: Context) -> Sequence[Host]:
@@ -196,17 +205,20 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
         return ()
     selected: list[str] = []
     for selector in ensure_list(words) or [ALL]:
+        # An inventory without hosts has been reported already.
         if selector not in context.hosts and context.hosts.get(ALL):
             text = f"'{selector}' is not a host or group in the inventory"
             context.report.add(loc, text + nearest_or_all(selector, list(context.hosts)))
         selected += [host for host in context.hosts.get(selector, ()) if host not in selected]
+    # A host with unknown connection settings is an error only if it gets a node, or if it is the first host
+    # of a selector.
     first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
     if unusable := next(
         (host for host in (*selected[:count], *first_of_each) if host in context.unusable_hosts), None
     ):
         context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
     assigned = tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
-    position = context.report.where(loc[:-1], False)
+    position = context.report.value_position(loc[:-1])
     if count < len(selected):
         context.report.notes.append(
             f"{position.file}:{position.line}: warning: 'count' is {count}, "

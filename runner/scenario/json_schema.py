@@ -96,7 +96,10 @@ def _add_descriptions(defs: Schema, classes: Mapping[str, type[BaseModel]]) -> N
 
 
 def _top_level_properties(top_schema: Schema, def_names: dict[type[BaseModel], str]) -> Schema:
-    """Build the schema of each top-level key of a scenario, with its description."""
+    """Build the schema of each top-level key of a scenario, with its description.
+
+    ``top_schema`` covers the simple keys. ``def_names`` gives each model's name in ``$defs``.
+    """
     workload = {"$ref": f"#/$defs/{def_names[WorkloadFields]}"}
     overrides = {
         "seatrial": {"const": 1},
@@ -131,9 +134,10 @@ def _allow_short_forms(
     ]
     for field, name in short_forms:
         if name in defs and field in defs[name].get("properties", {}):
-            defs[name] = {"anyOf": [dict(defs[name]["properties"][field]), defs[name]]}
-            if "description" in defs[name]["anyOf"][1]:
-                defs[name]["description"] = defs[name]["anyOf"][1].pop("description")
+            long_form = defs[name]
+            defs[name] = {"anyOf": [dict(long_form["properties"][field]), long_form]}
+            if "description" in long_form:  # it describes both forms
+                defs[name]["description"] = long_form.pop("description")
 
 
 def _condition_schema(predicate_classes: Any, def_names: dict[type[BaseModel], str]) -> Schema:
@@ -152,6 +156,7 @@ def _condition_schema(predicate_classes: Any, def_names: dict[type[BaseModel], s
 
 
 def _reference(cls: type[BaseModel], def_names: Mapping[type[BaseModel], str]) -> Schema:
+    """Return a ``$ref`` to a model's schema, described by the first sentence of its docstring."""
     return {"$ref": f"#/$defs/{def_names[cls]}", "description": first_sentence(docstring(cls))}
 
 
@@ -164,6 +169,7 @@ def _string_condition_schema(predicate_classes: Any) -> Schema:
 
 
 def _single_key_schema(name: str, value: Schema) -> Schema:
+    """Build the schema of a mapping that has exactly the key ``name``."""
     return {"type": "object", "required": [name], "additionalProperties": False, "properties": {name: value}}
 
 
@@ -202,15 +208,18 @@ def _strip_noise(node: Any) -> Any:
         return [_strip_noise(item) for item in node]
     if not isinstance(node, dict):
         return node
+    # A condition field is only a placeholder with the title "that". Replace it by the shared schema.
     if node.get("title") == "that" and not node.keys() & {"type", "anyOf"}:
         return {**_THAT, **{key: child for key, child in node.items() if key == "description"}}
     result = {}
     for name, value in node.items():
+        # The root, which has ``$defs``, keeps its title.
         if (name == "title" and isinstance(value, str) and "$defs" not in node) or (
             name == "default" and value is None
         ):
             continue
         if name == "properties" and isinstance(value, dict):
+            # These keys are field names, so a field called "title" or "default" must stay.
             result[name] = {key: _strip_noise(child) for key, child in value.items()}
             continue
         result[name] = _strip_noise(value)
@@ -237,11 +246,8 @@ def _with_parameters(node: Any) -> Any:
         else _with_parameters(value)
         for key, value in node.items()
     }
-    is_constrained = result.get("type") in ("integer", "number", "boolean") or result.keys() & {
-        "pattern",
-        "enum",
-        "const",
-    }
+    is_non_string_scalar = result.get("type") in ("integer", "number", "boolean")
+    is_constrained = is_non_string_scalar or result.keys() & {"pattern", "enum", "const"}
     # The constant 1 is the format version (``seatrial: 1``), which cannot be a parameter.
     if is_constrained and result != _PARAMETER and "anyOf" not in result and result.get("const") != 1:
         annotations = {key: result.pop(key) for key in ("description", "default") if key in result}

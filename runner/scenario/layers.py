@@ -21,11 +21,12 @@ def declarations(network: Network) -> dict[str, Declaration]:
 
 def _declaration(queries: Sequence[Observe]) -> Declaration:
     """Combine the layer, facts and fact units that one group's queries declare."""
+    # The facts of queries that declare a layer are compared only within that layer.
     layered = {fact for query in queries if query.layer for fact in _facts([query])}
     units: dict[str, str] = {}
     for query in reversed(queries):  # The first query that reports a fact provides it.
         units |= query.units
-    if "head" in layered:
+    if "head" in layered:  # the height of ``head`` stands in for ``height``
         layered.add("height")
     return Declaration(layer_of(queries), _facts(queries), frozenset(layered), units)
 
@@ -45,6 +46,7 @@ def unit_conflicts(network: Network) -> Iterator[str]:
     ]
     for index, (fact, unit, group, layer) in enumerate(units):
         for other_fact, other_unit, other_group, other_layer in units[:index]:
+            # Two groups are compared unless each declares a layer and the layers differ.
             is_comparable = other_group != group and len({layer, other_layer} - {""}) < 2
             if other_fact == fact and other_unit != unit and is_comparable:
                 yield (

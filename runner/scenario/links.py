@@ -22,7 +22,11 @@ _RUNTIME_FIELDS = ("where", "pick", "by")
 
 
 def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
-    """Return the valid items at ``loc``, and add problems to the context's report."""
+    """Return the valid items at ``loc``, and add problems to the context's report.
+
+    ``raw`` is the value of ``network.links``: baseline link conditions, each between two sets of nodes or
+    from a region set (``use``).
+    """
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
             loc, "'links' must be a list, such as [{between: [X, Y], delay: 40ms}] or [{use: world}]"
@@ -55,8 +59,12 @@ def item_path(raw: Any, index: int, loc: Loc) -> Loc:
 def _check_static_selectors(raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
     """Report selectors in ``between`` that depend on facts or on the seed."""
     between = raw.get("between")
-    for index, side in enumerate(between if isinstance(between, list) else ()):
-        for key in side if isinstance(side, dict) else ():
+    if not isinstance(between, list):
+        return
+    for index, side in enumerate(between):
+        if not isinstance(side, dict):
+            continue
+        for key in side:
             if key in _RUNTIME_FIELDS:
                 key_loc = (*loc, "between", index, key)
                 context.report.add(
@@ -84,7 +92,8 @@ def _check_region_set(name: str, loc: Loc, earlier_links: Sequence[Links], conte
 def check_links(
     links: Sequence[Links], raw: Any, nodes: Sequence[NodeInfo], loc: Loc, context: Context
 ) -> None:
-    """Check the items against the nodes: report empty sets and zones missing from a region set."""
+    """Check the baseline ``links`` against the nodes: report empty sets and zones that a region set lacks."""
+    # Skip this if an item was invalid, because an error's index must match the document.
     if len(links) != len(ensure_list(raw)) or context.report.found_within(loc):
         return
     try:

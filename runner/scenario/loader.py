@@ -6,7 +6,7 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -97,7 +97,7 @@ def load(
 
 
 def _missing_node_problem(missing: Missing, assembly: overrides.Assembly) -> Problem:
-    """Convert a missing node to a problem located at the group that selects it."""
+    """Convert a discovery error about missing nodes to a problem at the group that selects them."""
     network = assembly.document.data["network"]
     position = assembly.document.where(
         ("network", *discovery.group_path(network, missing.group), missing.key)
@@ -125,7 +125,11 @@ def _read_source(
 
 
 def _pop_origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
-    """Remove and return a resolved document's source metadata, and restore its base folders."""
+    """Remove and return the source metadata of a stored scenario; empty for any other document.
+
+    It also restores the bases of relative paths: ``home`` for the scenario's own, and ``folder`` for the
+    network's.
+    """
     data = assembly.document.data
     if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
         return {}
@@ -165,10 +169,10 @@ def _check(
     """
     document = assembly.document
     report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
+    # Positions with a YAML error get no follow-on errors (``settled``), and count as reported (``places``).
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )
-    # Positions with a YAML error count as reported, and get no follow-on errors.
     report.places.update(report.settled)
     if not isinstance(document.data, dict):
         if document.data is not None:
@@ -190,7 +194,7 @@ def _check(
         return None, report.found
     substitution = _build_substitution(assembly, params, report)
     data = substitution.document(document.data)
-    report.note = partial(_value_hint, data, substitution)
+    report.note = partial(_value_hint, data, substitution)  # appended to each later message
     _report_unused(assembly, substitution, report)
     report_null_values(data, (), report)
     if discovered is not None:
@@ -263,6 +267,7 @@ def _parameter_texts(
     assembly: overrides.Assembly, params: Mapping[str, Any], values: Mapping[str, Any]
 ) -> dict[str, str]:
     """Return the parameters' values as written, before YAML converted them to numbers."""
+    # ``words`` has the source text of the document's scalars. The ``--param`` values in ``params`` win.
     texts = {name: assembly.document.words.get(("parameters", name)) for name in values}
     return {
         name: text for name, text in {**texts, **params}.items() if name in values and isinstance(text, str)
@@ -281,16 +286,22 @@ def _report_unused(
 
 
 def report_null_values(data: Any, loc: Loc, report: Report) -> None:
-    """Report keys and list items without a value, which YAML parses as null."""
+    """Report keys and list items without a value, which YAML parses as null.
+
+    JSON payloads and Chaos Toolkit sections may contain null, and ``sweep`` has its own checks.
+    """
     if parameters.is_payload(loc):
         return
-    items = data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()
+    if not isinstance(data, dict | list):
+        return
+    items: Iterable[tuple[Any, Any]] = data.items() if isinstance(data, dict) else enumerate(data)
     for key, value in items:
         child_loc = (*loc, key)
         if value is None and not report.found_at(child_loc):
             message = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
             report.add(child_loc, message, key=True)
-            report.settled.update((report.where(child_loc, False), report.where(child_loc, True)))
+            # Suppress follow-on errors at both the value and its key.
+            report.settled.update((report.value_position(child_loc), report.key_position(child_loc)))
         elif (
             isinstance(value, dict | list)
             and child_loc != ("sweep",)

@@ -133,6 +133,7 @@ NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
 
 
 def _parse_duration_or_rest(value: Any) -> Any:
+    """Parse a step's ``for``: a duration, or ``rest`` for the rest of the run."""
     return "rest" if value == "rest" else parse_duration(value)
 
 
@@ -165,6 +166,7 @@ class Modifier(Values):
     @model_validator(mode="before")
     @classmethod
     def _expand_short_form(cls, value: Any) -> Any:
+        """Treat a bare value as the field that ``short`` names: ``roll: 10s`` is ``roll: {every: 10s}``."""
         return value if isinstance(value, (dict, cls)) or cls.short is None else {cls.short: value}
 
 

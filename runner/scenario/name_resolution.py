@@ -71,6 +71,7 @@ def collect_names(
         if group.named:
             _register_name(group.name, "group", group_loc, kind_by_name, names, context)
         by_group[group.name] = (*by_group.get(group.name, ()), *group.members)
+        # A single node may have the name of its own group.
         clashes = [
             member
             for member in group.members
@@ -131,6 +132,7 @@ def _unit_words(units: Mapping[str, float]) -> set[str]:
 def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
     """Return a name for each step, by default from its fault kind and position (``kill-3``)."""
     items = raw if isinstance(raw, list) else []
+    # Names that are taken. Explicit step names are registered first, so that generated names avoid them.
     kind_by_name = dict.fromkeys(names.nodes, "node") | {
         group: "group" for group in names.groups if group != "nodes"
     }
@@ -145,7 +147,8 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
         if index in explicit:
             step_names.append(explicit[index])
             continue
-        kind = next(iter(faults_in(item, context)), "step") if isinstance(item, dict) else "step"
+        fault_kinds = faults_in(item, context) if isinstance(item, dict) else []
+        kind = fault_kinds[0] if fault_kinds else "step"
         name = base = f"{kind}-{index + 1}"
         number = 2
         while name in kind_by_name:
@@ -170,7 +173,10 @@ def check_mentions(names: Names, context: Context) -> None:
 
 
 def _check_target(mention: Mention, names: Names, context: Context) -> None:
-    """Report a node selector that names no node, group, name pattern or step."""
+    """Report a node selector that names no node, group, name pattern or step.
+
+    ``names.complete`` means that all nodes are known. Until then, any unknown name may still be a node.
+    """
     selector = mention.value
     if not isinstance(selector, str):
         context.report.add(mention.loc, f"{selector!r} is not a name")
@@ -211,6 +217,7 @@ def _check_step_target(selector: str, mention: Mention, names: Names, context: C
     """Validate a target of the form ``STEP``, ``STEP.SIDE``, ``STEP.2`` or ``STEP.2.SIDE``."""
     name, *suffixes = selector.split(".")
     parsed = names.steps[name]
+    # ``mention.step`` is the index of the step that contains the selector, or -1 outside the timeline.
     if parsed.index == mention.step and mention.step >= 0:
         context.report.add(mention.loc, f"step '{name}' cannot refer to itself in its targets")
         return
@@ -223,6 +230,7 @@ def _check_step_target(selector: str, mention: Mention, names: Names, context: C
         return
     if not suffixes or parsed.step is None:
         return
+    # ``sides`` is None if the side names depend on the nodes. Any single name is then accepted.
     sides = parsed.step.fault.side_names()
     if len(suffixes) > 1 or (sides is not None and suffixes[0] not in sides):
         side = ".".join(suffixes)
@@ -274,13 +282,13 @@ def _check_time(mention: Mention, names: Names, context: Context) -> None:
     """Report a start time that refers to an unknown unit or step, or to its own step."""
     time_spec: Moment = mention.value
     _check_duration(Mention("duration", time_spec.plus, mention.loc), names, context)
-    if time_spec.anchor in ("next", "nth"):
+    if time_spec.anchor in ("next", "nth"):  # as in "next epoch" or "epoch 3"
         if time_spec.name not in names.units:
             hint = spelling_hint(time_spec.name, names.units) or (
                 f" (available: {', '.join(names.units)})" if names.units else ": define it in network.units"
             )
             context.report.add(mention.loc, f"the network has no unit '{time_spec.name}'{hint}")
-    elif time_spec.anchor in ("start", "end"):
+    elif time_spec.anchor in ("start", "end"):  # as in "split + 5s" or "end of split"
         parsed = _named_step(time_spec.name, mention.loc, names, context)
         if parsed is not None and parsed.index == mention.step and mention.step >= 0:
             context.report.add(mention.loc, f"step '{parsed.name}' cannot refer to itself in 'at'")
@@ -301,7 +309,10 @@ def _check_duration(mention: Mention, names: Names, context: Context) -> None:
 
 
 def _check_graph(mention: Mention, names: Names, context: Context) -> None:
-    """Report a graph that is neither built in nor reported by an observer."""
+    """Report a graph that is neither built in nor reported by an observer.
+
+    Nothing is reported while the observers are unknown, which is when ``context.facts`` is None.
+    """
     known_graphs = [*OBSERVED_GRAPHS, *sorted(context.graphs)]
     if context.facts is not None and mention.value not in known_graphs:
         hint = (
@@ -312,7 +323,10 @@ def _check_graph(mention: Mention, names: Names, context: Context) -> None:
 
 
 def _check_fact(mention: Mention, names: Names, context: Context) -> None:
-    """Report a fact that no observer provides, or that is compared with a value of the wrong type."""
+    """Report a fact that no observer provides, or that is compared with a value of the wrong type.
+
+    The mention is either a comparison (``Bound``) or only the name of a fact.
+    """
     bound = mention.value if isinstance(mention.value, Bound) else Bound(mention.value)
     fact, value = bound.fact, bound.value
     if isinstance(value, Duration):

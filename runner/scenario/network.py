@@ -93,6 +93,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     )
     read_hosts(raw, loc, settings, context)
     deploy = read_deploy(raw, loc, driver, context)
+    # Only a driver that discovers its nodes, such as Docker, has its own model of a group.
     group_model = group_of(driver or "")
 
     def read_one_group(raw_group: Any, group_loc: Loc) -> ParsedGroup | None:
@@ -118,8 +119,9 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         discovery.check_groups(groups, context)
     complete = driver in DRIVERS and all_read and bool(groups)
     network = None
+    will_be_discovered = group_model is not None and bool(groups)
     if (
-        (complete or (group_model is not None and groups))
+        (complete or will_be_discovered)
         and observe is not None
         and all(group.made is not None for group in groups)
     ):
@@ -136,14 +138,15 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             surveyed=complete,
             genesis=genesis,
             udp=udp,
-            file=os.path.realpath(context.report.where((*loc, "driver"), True).file),
+            file=os.path.realpath(context.report.key_position((*loc, "driver")).file),
             deploy=deploy,
             operations=operations,
         )
     if network is not None and complete:
         check_node_variables(network, groups, context)
-    for text in unit_conflicts(network) if network else ():
-        context.report.add((*loc, "nodes"), text, key=True)
+    if network:
+        for text in unit_conflicts(network):
+            context.report.add((*loc, "nodes"), text, key=True)
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)
     return ParsedNetwork(
@@ -152,7 +155,10 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
 
 
 def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
-    """Return the driver's name, or report it as missing or unknown. A misspelt ``local`` is assumed."""
+    """Return the driver's name; report a missing or unknown one and return None.
+
+    A misspelling of ``local`` is reported too, but returns ``local`` so that the other checks can run.
+    """
     driver = raw.get("driver")
     if driver is None:
         if "driver" not in raw and not misspelt("driver", raw, NETWORK_KEYS):
@@ -212,6 +218,7 @@ def _read_units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Co
                 (*loc, name), f"a protocol time unit must be longer than 0s, not {unresolved[name]}"
             )
             del unresolved[name]
+    # Each round resolves the units that are given in clock time or in a unit that is already resolved.
     while unresolved:
         resolvable = {
             unit: length
@@ -248,6 +255,7 @@ def _read_observers(
     ``group.made`` is a parsed group, or None if it is invalid. Without any query, only the facts that the
     kernel shows are available, unless the devnet's own observer applies.
     """
+    # Queries without ports use those of the first group that declares any and is not a helper.
     ports = next(
         (
             dict(group.made.ports)

@@ -35,6 +35,7 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
     """Report the first node of each group for which a list, a partner or an expression is undefined."""
     pool = Pool(describe_nodes(network), random.Random(0))
     group_by_node = {name: group for group in network.groups for name in group.members}
+    # Values that exist only at run time get placeholders. Saved values may be used in arithmetic.
     saved_placeholders = {step.save: "1" for step in network.setup if step.save}
     all_nodes = {
         node.name: node_variables(
@@ -42,6 +43,7 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
         )
         for node in pool.nodes
     }
+    # The names of the group's lists and of the topology's neighbours are variables too.
     for name, values in all_nodes.items():
         values |= dict.fromkeys(
             [*group_by_node[name].lists, *([topology.VARIABLE] if network.topology else [])], ""
@@ -66,6 +68,7 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
         for node in describe_nodes(network)
     }
     for values in all_nodes.values():
+        # These folders exist only at run time. A path that uses them raises UnknownVariable below.
         del values["run"], values["data"]
     for parsed, group in zip(groups, network.groups, strict=True):
         for name, source in group.files.items():
@@ -90,6 +93,9 @@ def _variable_problem(
     """Return why an expression or partner variable in the text is undefined for one node, or None.
 
     ``values`` has that node's variables. Its key ``GROUP.`` gives the name of the node's partner in GROUP.
+
+    ``all_nodes`` has the variables of every node. ``pool.participants.layers`` has the groups that form
+    participants, which can be used as ``$GROUP.VARIABLE``.
     """
     for match in _TOKEN.finditer(text):
         tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
@@ -121,12 +127,13 @@ def _list_problems(
     """Yield, for each node-dependent list, the first node for which it cannot be built."""
     choose = partial(select, pool=pool)
     for key, node_list in group.lists.items():
-        # A list that is the same for every node is skipped.
-        for name in group.members if differs_by_node(node_list) else ():
+        if not differs_by_node(node_list):
+            continue
+        for name in group.members:
             try:
                 listed_nodes(node_list, name, all_nodes, choose)
             except (ChoiceError, UnknownVariable) as error:
                 yield ("lists", key), f"list '{key}' of {name}: {error}"
                 break
-            except Undecided:
+            except Undecided:  # only a run can resolve the selector
                 break

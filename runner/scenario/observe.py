@@ -75,11 +75,11 @@ def read_observe(
         tuple(query for queries in parsed for query in queries or ()), ensure_list(raw), loc, context
     )
     # An invalid item (None) may have provided a fact, so check fact parameters only if all items are valid.
-    for index, queries in enumerate(parsed) if None not in parsed else ():
-        earlier = [query for previous in parsed[:index] for query in previous or ()]
-        _check_fact_parameters(
-            queries or (), earlier, (*loc, index) if isinstance(raw, list) else loc, context
-        )
+    if None not in parsed:
+        for index, queries in enumerate(parsed):
+            earlier = [query for previous in parsed[:index] for query in previous or ()]
+            item_loc = (*loc, index) if isinstance(raw, list) else loc
+            _check_fact_parameters(queries or (), earlier, item_loc, context)
     context.graphs |= graphs_of(all_queries)
     if all_queries and all_queries[0].is_derived and None not in parsed:
         text = (
@@ -88,7 +88,7 @@ def read_observe(
             "derives them from earlier queries"
         )
         context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
-    if not context.plugins.is_resolved:
+    if not context.plugins.is_resolved:  # a run's stored scenario must stay readable
         _check_one_chain(ensure_list(raw), loc, context)
     return None if None in parsed or not parsed else all_queries
 
@@ -96,17 +96,23 @@ def read_observe(
 def _with_layer(
     queries: tuple[Observe, ...], items: Iterable[Any], loc: Loc, context: Context
 ) -> tuple[Observe, ...]:
-    """Apply the ``layer`` of one item to all queries. Report a second layer."""
+    """Return the queries, all in the first ``layer`` that one of the raw ``observe`` items declares.
+
+    An item that declares a different layer is reported.
+    """
     declared = (item.get("layer") if isinstance(item, dict) else None for item in items)
     layers = [(index, layer) for index, layer in enumerate(declared) if isinstance(layer, str)]
+    if not layers:
+        return queries
+    _, first_layer = layers[0]
     for index, layer in layers:
-        if layer != layers[0][1]:
+        if layer != first_layer:
             text = (
-                f"a node has one layer, not both '{layers[0][1]}' and '{layer}': give each program its own "
+                f"a node has one layer, not both '{first_layer}' and '{layer}': give each program its own "
                 "node group"
             )
             context.report.add((*loc, index, "layer"), text)
-    return tuple(replace(query, layer=layers[0][1]) for query in queries) if layers else queries
+    return tuple(replace(query, layer=first_layer) for query in queries)
 
 
 def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
@@ -114,12 +120,12 @@ def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
     first_preset = ""
     for index, item in enumerate(items):
         use = item.get("use") if isinstance(item, dict) else item
+        # Only bundled presets whose queries (``asks``) report ``head`` as a block can conflict.
         if use not in presets() or "head" not in points_in(preset(use).asks):
             continue
         first_preset = first_preset or use
-        if (
-            use.partition("-")[0] != first_preset.partition("-")[0]
-        ):  # a suffix names another API of one program
+        # The part before a '-' names the program, and a suffix another of its APIs: spacemesh-grpc.
+        if use.partition("-")[0] != first_preset.partition("-")[0]:
             text = (
                 f"the presets '{first_preset}' and '{use}' both report 'height' and 'head', "
                 "for different chains: give each program its own node group, "
@@ -151,6 +157,7 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
     if fields.use is not None:
         return _read_preset_item(fields, raw, loc, context)
     kind = next((candidate for candidate in QUERY_KINDS if getattr(fields, candidate) is not None), None)
+    # An item without a request derives its facts from other facts.
     if kind is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
         return (_to_observe(fields, raw),)
     if kind is None:
@@ -163,16 +170,16 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
     query = _to_observe(fields, raw)
     if kind == "command":
         _record_program(query, loc, context)
-    elif kind != "log" and not query.ports:
+    elif kind != "log" and not query.ports:  # fall back to the nodes' declared ports
         query = replace(query, ports=dict(ports))
     return (query,)
 
 
 def _record_program(query: Observe, loc: Loc, context: Context) -> None:
-    """Record that a query runs an external program."""
+    """Record an observer query's command as an external program of the kind ``question``."""
     command_line = " ".join(query.command).replace("$$", "$")
     context.programs.append(
-        ForeignProgram("question", query.command[0], command_line, context.report.where(loc, False))
+        ForeignProgram("question", query.command[0], command_line, context.report.value_position(loc))
     )
 
 
@@ -204,11 +211,8 @@ def request_of(fields: ObserveFields | RequestFields) -> Observe:
 
     ``sent`` wraps the POST body in a tuple, so that a null body differs from no body.
     """
-    credentials = {
-        key: value and value.model_dump(exclude_none=True)
-        for key in ("login", "token")
-        for value in (getattr(fields, key),)
-    }
+    login = fields.login.model_dump(exclude_none=True) if fields.login else None
+    token = fields.token.model_dump(exclude_none=True) if fields.token else None
     return Observe(
         http=fields.http,
         sent=(fields.post,) if "post" in fields.model_fields_set else (),
@@ -220,7 +224,8 @@ def request_of(fields: ObserveFields | RequestFields) -> Observe:
         headers=_plain_values(fields.headers),
         env=_plain_values(fields.env),
         tls=fields.tls,
-        **credentials,
+        login=login,
+        token=token,
     )
 
 
@@ -248,7 +253,9 @@ def _read_preset_item(
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
-    for key in (key for key in ("facts", "graphs", "id", "units") if getattr(fields, key)):
+    for key in ("facts", "graphs", "id", "units"):
+        if not getattr(fields, key):
+            continue
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
@@ -256,9 +263,10 @@ def _read_preset_item(
     queries = _preset_queries(use, use_loc, context)
     if queries is None:
         return None
-    for query in (query for query in queries if query.command):
-        _record_program(query, loc, context)
-    overrides = _to_observe(fields, {})
+    for query in queries:
+        if query.command:
+            _record_program(query, loc, context)
+    overrides = _to_observe(fields, raw={})
     return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 
 
@@ -352,12 +360,18 @@ def all_presets() -> dict[str, Preset]:
 
 def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
-    entries = group.observe if group.observe is not None or group.helper else network.observe
-    return entries or ((DEVNET,) if group.use == "devnet" else ())
+    # A helper group does not inherit the network's queries.
+    queries = group.observe if group.observe is not None or group.helper else network.observe
+    if queries:
+        return queries
+    return (DEVNET,) if group.use == "devnet" else ()
 
 
 def facts_of(asks: Iterable[Observe]) -> frozenset[str]:
-    """Return all facts that the queries can produce."""
+    """Return all facts that the queries ``asks`` can produce, except peer lists and node IDs.
+
+    A query with ``use`` takes its facts from the built-in observer of that name.
+    """
     return frozenset(
         fact
         for query in asks
@@ -374,7 +388,10 @@ def graphs_of(asks: Iterable[Observe]) -> frozenset[str]:
 
 
 def points_in(asks: Iterable[Observe]) -> frozenset[str]:
-    """Return the queries' facts that are points (height and hash)."""
+    """Return the facts of the queries ``asks`` that are points (a block's height and hash).
+
+    A query with ``use`` takes its facts from the built-in observer of that name.
+    """
     return frozenset(
         fact
         for query in asks

@@ -235,7 +235,7 @@ class ObserveFields(Values):
 
 
 def facts_of(fields: ObserveFields, raw: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the query's valid facts, as written."""
+    """Return the raw definitions of the facts that passed validation, by name."""
     return {name: raw["facts"][name] for name in fields.facts or {}} if "facts" in raw else {}
 
 
@@ -252,11 +252,14 @@ def check(
     """Check the fields of one query against each other.
 
     ``way`` is the query's kind, one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports.
+
+    ``needs_facts`` is False for a ``request`` step, which follows the same rules but reads no facts.
     """
 
     def report(message: str, *keys: str, key: bool = True) -> None:
         context.report.add((*loc, *keys), message, key=key)
 
+    # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
     other_kinds = [
         kind for kind in QUERY_KINDS if kind in raw and kind != way and not (way == "rpc" and kind == "http")
     ]
@@ -267,8 +270,11 @@ def check(
         if key in raw and way not in kinds and key not in other_kinds:
             report(f"'{key}' cannot be used with '{way}', only with {' or '.join(kinds)}", key)
     _check_graphs(fields, way, report)
-    for fact in (fact for fact in fields.units or () if way != "log" and fact not in (fields.facts or ())):
-        report(f"'{fact}' is not a fact of this query: declare its unit beside its definition", "units", fact)
+    if way != "log":  # a log query's facts come from its pattern instead
+        for fact in fields.units or ():
+            if fact not in (fields.facts or ()):
+                text = f"'{fact}' is not a fact of this query: declare its unit beside its definition"
+                report(text, "units", fact)
     if needs_facts and way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         report(
             f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
@@ -303,9 +309,10 @@ def _check_grpc(fields: ObserveFields, report: Callable[..., None]) -> None:
 def _check_graphs(fields: ObserveFields, kind: str, report: Callable[..., None]) -> None:
     """Report ``graphs`` or ``id`` in a query that returns no JSON, and graph names that are built in."""
     # Only 'log' and 'prometheus' queries return no JSON.
-    for key in ("graphs", "id") if kind in ("log", "prometheus") else ():
-        if getattr(fields, key):
-            report(f"'{key}' cannot be used with '{kind}': move it to a query that returns JSON", key)
+    if kind in ("log", "prometheus"):
+        for key in ("graphs", "id"):
+            if getattr(fields, key):
+                report(f"'{key}' cannot be used with '{kind}': move it to a query that returns JSON", key)
     for name in fields.graphs or ():
         if name in OBSERVED_GRAPHS:
             report(f"'{name}' is a built-in graph: choose another name, such as 'peers'", "graphs", name)

@@ -44,8 +44,12 @@ class Assembly:
 def assemble(
     document: Document, *, file: str, folder: Path, sets: Sequence[str], network: str | None
 ) -> Assembly:
-    """Return the document with the network file included and the overrides applied."""
-    assembly = Assembly(document, file, folder, folder)
+    """Return the document with the network file included and the overrides applied.
+
+    ``sets`` has the ``PATH=VALUE`` texts of ``--set``. ``network`` is the file of ``--network``, which
+    replaces the scenario's own network.
+    """
+    assembly = Assembly(document, file, folder=folder, home=folder)
     if not isinstance(document.data, dict):
         return assembly
     if network is not None:
@@ -61,6 +65,8 @@ def read_file(path: Path, shown: str, problems: list[Problem], at: Position | No
     """Read at most ``MAX_BYTES + 1`` bytes of a file.
 
     On failure, record a problem at ``at``, the position that names the file, and return None.
+
+    The extra byte lets the parser detect an oversized file. ``shown`` is the file's name in messages.
     """
     position = at or Position(shown)
     try:
@@ -93,7 +99,7 @@ def _include_named_network(assembly: Assembly) -> None:
     if isinstance(data, dict) and isinstance(data.get("network"), str):
         name = data["network"]
         position = assembly.document.where(("network",))
-        if "$" in name:
+        if "$" in name:  # parameters have not been substituted yet
             return
         if not name.endswith(NETWORK_FILES):
             assembly.problem(
@@ -119,6 +125,7 @@ def _include_network_file(
     assembly.folder = path.parent
     assembly.network_file = name
     if not isinstance(network.data, dict) or network.problems:
+        # The problems are recorded already, so no part of an invalid network is kept.
         assembly.document.data.pop("network", None)
         assembly.document.data["network"] = None
 
@@ -159,7 +166,7 @@ def value_of(text: str, place: str) -> Document:
     document.values = dict.fromkeys(document.values, position)
     document.values[()] = position
     document.keys = dict.fromkeys(document.keys, position)
-    document.cut = {}
+    document.cut = {}  # trailing comments are not reported for an option
     document.problems = [Problem(place, 0, 0, problem.message) for problem in document.problems]
     return document
 
@@ -176,6 +183,7 @@ def _apply_override(assembly: Assembly, text: str) -> None:
     if parsed.problems:
         return
     parts = path.strip().split(".")
+    # A network file must be included before one of its keys can be overridden.
     if len(parts) > 1 and parts[0] == "network":
         _include_named_network(assembly)
     for expanded in _expand_path(assembly.document.data, parts):
@@ -191,6 +199,7 @@ def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
     current = data
     for depth, part in enumerate(parts):
         if isinstance(current, list):
+            # A key in place of an index applies to every item of the list.
             if current and re.fullmatch(NAME, part):
                 indices = range(len(current))
                 return [
@@ -215,6 +224,7 @@ def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> L
         is_last = depth == len(parts) - 1
         parent_path = ".".join(parts[:depth]) or "the scenario"
         if isinstance(current, list):
+            # The index after the last item appends an item, so it is valid only at the end of the path.
             if not part.isdigit() or int(part) > len(current) or (int(part) == len(current) and not is_last):
                 valid_range = f"0 to {len(current) - 1}" if current else "none"
                 assembly.problem(

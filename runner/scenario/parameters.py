@@ -33,6 +33,7 @@ _UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
 def _in_request(loc: Loc) -> bool:
     """Return whether ``loc`` is in a field of an admin request that may use per-node variables."""
+    # The path is ("timeline", index, "request", field, …) or ("network", "operations", name, field, …).
     if len(loc) <= 3 or loc[3] not in _REQUEST_TEXTS:
         return False
     return (loc[0], loc[2]) == ("timeline", "request") or loc[:2] == ("network", "operations")
@@ -40,9 +41,9 @@ def _in_request(loc: Loc) -> bool:
 
 def _takes_facts(loc: Loc) -> bool:
     """Return whether ``loc`` is in the request of an ``observe`` query, which may use ``$fact.NAME``."""
-    keys = (
-        [key for key in loc[loc.index("observe") + 1 :] if isinstance(key, str)] if "observe" in loc else []
-    )
+    if "observe" not in loc:
+        return False
+    keys = [key for key in loc[loc.index("observe") + 1 :] if isinstance(key, str)]  # without list indexes
     return bool(keys) and keys[0] in ("http", "prometheus", "post", "params", "command")
 
 
@@ -80,7 +81,7 @@ class Substitution:
         return {
             key: section
             if key in _UNSUBSTITUTED
-            else self._substitute(section, (key,), key in _PER_NODE_SECTIONS, False)
+            else self._substitute(section, (key,), per_node=key in _PER_NODE_SECTIONS, in_command=False)
             for key, section in data.items()
         }
 
@@ -112,18 +113,23 @@ class Substitution:
         return value
 
     def _substitute_text(self, text: str, loc: Loc, per_node: bool, in_command: bool) -> Any:
-        """Substitute the parameters in a string. A lone ``$name`` keeps its type, except in a command."""
+        """Substitute the parameters in a string. A lone ``$name`` keeps its type, except in a command.
+
+        In a ``per_node`` section, node variables are left for the driver. The driver expands a command once
+        more, so a dollar sign stays escaped there.
+        """
         # Group 3 of ``_REFERENCE`` is the name.
         full_match = _REFERENCE.fullmatch(text)
         if full_match and full_match[3] in self.values and full_match[0] == f"${full_match[3]}":
-            self.used.add(full_match[3])
-            self.came_from[loc] = full_match[3]
-            if not self._within_expansion_limit(full_match[3], loc):
+            parameter = full_match[3]
+            self.used.add(parameter)
+            self.came_from[loc] = parameter
+            if not self._within_expansion_limit(parameter, loc):
                 return ""
-            value = self.values[full_match[3]]
+            value = self.values[parameter]
             if is_payload(loc):
                 return value
-            return self._source_text(full_match[3]).replace("$", "$$") if in_command else value
+            return self._source_text(parameter).replace("$", "$$") if in_command else value
 
         def expand_token(match: re.Match[str]) -> str:
             expression, dollar, brace, name = match.groups()
@@ -150,6 +156,7 @@ class Substitution:
             if match[1] not in self.values:
                 return match[1]
             self.used.add(match[1])
+            # Beyond the size limit, which has been reported, "1" keeps the expression valid.
             return self._source_text(match[1]) if self._within_expansion_limit(match[1], loc) else "1"
 
         text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)
@@ -159,12 +166,15 @@ class Substitution:
             hint = ", or integer arithmetic such as $(4*(index-1))" if per_node and in_command else ""
             self.report.add(loc, message + hint, settle=True)
             return f"$({expression})"
-        for name in arithmetic.variables(tree):
+        for name in arithmetic.variables(tree):  # only to report unknown names
             self._expand_reference(f"${name}", name, loc, per_node, in_command)
         return f"$({text})"
 
     def _within_expansion_limit(self, name: str, loc: Loc) -> bool:
-        """Count one parameter substitution toward the expansion limit; report the one that exceeds it."""
+        """Add a parameter's size to the total substituted so far; return whether that is within the limit.
+
+        Only the first substitution that exceeds the limit is reported.
+        """
         if self._expanded <= MAX_EXPANDED_BYTES:
             self._expanded += len(str(self.values[name]))
             if self._expanded <= MAX_EXPANDED_BYTES:
@@ -187,7 +197,7 @@ class Substitution:
         A parameter is replaced by its value. In a ``per_node`` section, a node variable is left for the
         driver. Any other name is reported.
         """
-        suffix = reference[1 + len(name) :]
+        suffix = reference[1 + len(name) :]  # the ".part" of "$name.part", if any
         parameter = name
         while parameter not in self.values and "-" in parameter:
             parameter = parameter.rpartition("-")[0]
@@ -207,8 +217,10 @@ class Substitution:
                 if name == variable or name.startswith(variable + "-")
             }
             # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
-            matching_variables |= {"height"} & {name if "observe" in loc else ""}
-            matching_variables |= {"fact"} & {name if suffix and _takes_facts(loc) else ""}
+            if name == "height" and "observe" in loc:
+                matching_variables.add(name)
+            if name == "fact" and suffix and _takes_facts(loc):
+                matching_variables.add(name)
             node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
             if not (matching_variables or name in node_variables or name.startswith("port_")):
                 self.report.add(
@@ -224,7 +236,11 @@ class Substitution:
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:
-    """Return the parameters for a resolved scenario: as written, and as ``numbers`` if these differ."""
+    """Return the parameter entries for the metadata of a run's stored scenario.
+
+    ``spellings`` has the source text of numbers that would print differently, such as ``1.10``. That text is
+    stored under ``parameters``, and the numeric value under ``numbers``.
+    """
     numbers = {name: values[name] for name in values if name in spellings}
     return {"parameters": {**values, **spellings}, **({"numbers": numbers} if numbers else {})}
 
@@ -258,6 +274,7 @@ def names_in_commands(network: Any) -> set[str]:
             names.update(group["lists"])
         count = group.get("count")
         prefix = group.get("names", "n")
+        # ``count`` has not been validated yet, so the number of generated names is capped.
         if isinstance(count, int) and count > 0 and node_count <= MAX_NODES and isinstance(prefix, str):
             node_count += count
             names.update(f"{prefix}{i}" for i in range(1, min(count, MAX_NODES) + 1))
@@ -281,7 +298,7 @@ def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside:
     ``words`` has the source text of each scalar. ``inside`` is true below a key that holds such arguments.
     """
     keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
-    if loc[1:2] == ("operations",):
+    if loc[1:2] == ("operations",):  # only the keys directly inside ("network", "operations", name) count
         keys = frozenset({"command", "env"} if len(loc) == 3 else ())
     if is_payload(loc):
         return data
@@ -301,14 +318,18 @@ def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside:
 
 def ensure_list(value: Any) -> list[Any]:
     """Return the value as a list, wrapping a single item and treating None as empty."""
-    return value if isinstance(value, list) else [] if value is None else [value]
+    if value is None:
+        return []
+    return value if isinstance(value, list) else [value]
 
 
 def format_scalar(value: Any) -> str:
     """Format a scalar for use in a string."""
     if isinstance(value, bool):
         return "true" if value else "false"
-    return value if isinstance(value, str) else f"{value:g}" if isinstance(value, float) else str(value)
+    if isinstance(value, str):
+        return value
+    return f"{value:g}" if isinstance(value, float) else str(value)
 
 
 def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:

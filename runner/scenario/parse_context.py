@@ -101,7 +101,7 @@ class Context:
         name = str(activity.get("name", ""))
         self.programs.append(
             ForeignProgram(
-                kind, name, describe_activity(activity), self.report.where(loc, True), local_paths(activity)
+                kind, name, describe_activity(activity), self.report.key_position(loc), local_paths(activity)
             )
         )
 
@@ -119,12 +119,18 @@ class Context:
 
 
 def _reads_graph(model: BaseModel, graph: str) -> bool:
-    """Return whether a model's ``graph`` field names a graph that it really reads."""
+    """Return whether a model really reads the graph that its ``graph`` field names.
+
+    A condition always does. A fault does only if it lists the graph in ``graphs_needed``.
+    """
     return graph in model.graphs_needed() if isinstance(model, Fault) else isinstance(model, Predicate | Is)
 
 
 def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
-    """Record all references in a model's field values."""
+    """Record the nodes, facts, graphs and times that a model's fields refer to, for checking later.
+
+    ``raw`` is the model's form in the document, at the path ``loc``.
+    """
     for name, value, raw_value, field_loc in fields_of(model, raw, loc):
         if isinstance(model, Targets) and name in _NAME_FIELDS and value is not None:
             _collect_targets(value, raw_value, field_loc, context)
@@ -133,7 +139,8 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
         elif name == "graph" and isinstance(value, str) and _reads_graph(model, value):
             context.mention("graph", value, field_loc)
         elif name == "by" and isinstance(model, Targets) and (criterion := graph_criterion(value)):
-            context.mention("graph", criterion[1], field_loc)
+            _, graph = criterion  # as in "degree in mesh"
+            context.mention("graph", graph, field_loc)
         else:
             _collect_in_value(value, raw_value, field_loc, context)
 
@@ -155,7 +162,7 @@ def _collect_in_value(value: Any, raw_value: Any, loc: Loc, context: Context) ->
         context.mention("moment", value, loc)
     elif isinstance(value, Bound):
         context.mention("fact", value, loc)
-    elif isinstance(value, Targets) and not isinstance(raw_value, dict):
+    elif isinstance(value, Targets) and not isinstance(raw_value, dict):  # a selector written as bare names
         _collect_targets(value.of or (), raw_value, loc, context)
     elif isinstance(value, BaseModel):
         collect(value, raw_value, loc, context)

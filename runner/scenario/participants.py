@@ -57,7 +57,11 @@ class _Invalid(Exception):
 def read_participants(
     network: Mapping[str, Any], loc: Loc, groups: tuple[ParsedGroup, ...], context: Context
 ) -> tuple[ParsedGroup, ...]:
-    """Return the groups with the participant of each member, or unchanged if that is not known yet."""
+    """Return the groups with the participant of each member, or unchanged if that is not known yet.
+
+    A participant is a set of clients, one from each listed group (its layers). ``group.made`` is the parsed
+    group, or None if it is invalid.
+    """
     raw, loc = network.get("participants"), (*loc, "participants")
     if raw is None:
         return groups
@@ -76,7 +80,7 @@ def read_participants(
     staked_groups = [name for name in staked_groups if name in layers]
     try:
         _check_declaration(fields, groups, staked_groups)
-        if not all(group.members for group in layers.values()):
+        if not all(group.members for group in layers.values()):  # the nodes are not discovered yet
             return groups
         numbers = (
             _participants_by_label(layers, fields.label)
@@ -97,7 +101,10 @@ def _has_stake(group: Any) -> bool:
 def _check_declaration(
     fields: ParticipantFields, groups: Sequence[ParsedGroup], staked_groups: Sequence[str]
 ) -> None:
-    """Raise _Invalid if the listed groups cannot form participants."""
+    """Raise _Invalid if the listed groups cannot form participants.
+
+    ``fields.of`` lists the groups, and ``staked_groups`` are those of them that set ``stake``.
+    """
     group_names = [group.name for group in groups]
     for name in fields.of:
         if name not in group_names:
@@ -121,7 +128,11 @@ def _check_declaration(
 def _participants_by_position(
     layers: Mapping[str, Group], listed: Sequence[str]
 ) -> dict[str, tuple[str, ...]]:
-    """Number each group's nodes by position; a group listed k times has k nodes per participant."""
+    """Return, by group, the participant number of each node, according to its position. Raises _Invalid.
+
+    ``listed`` has the group names as declared. A group that is listed k times has k consecutive nodes per
+    participant. The first group determines the number of participants.
+    """
     nodes_per_participant = Counter(listed)
     participant_count = len(layers[listed[0]].members) // nodes_per_participant[listed[0]] or 1
     for name, group in layers.items():
@@ -161,7 +172,11 @@ def _assign(
     staked_groups: Sequence[str],
     consensus: str | None,
 ) -> dict[str, Group]:
-    """Give each client its participant's number and stake, and its zone unless the client has its own."""
+    """Give each client its participant's number and stake, and its zone unless the client has its own.
+
+    ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. The stakes come
+    from ``staked_groups``. ``consensus`` names the group whose links carry the votes. Raises _Invalid.
+    """
     stakes: dict[str, float] = {}
     for name in staked_groups:
         for number, stake in zip(numbers[name], layers[name].stakes, strict=True):
@@ -169,6 +184,7 @@ def _assign(
                 raise _Invalid(f"the nodes of '{name}' give participant {number} two stakes: make them equal")
     zones: dict[str, str] = {}
     for name, group in layers.items():
+        # A participant's zone is that of the first group which gives it one.
         zones = {
             participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
         } | zones

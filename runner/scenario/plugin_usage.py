@@ -20,11 +20,13 @@ class PluginUsage:
 
     def __init__(self, origin: Mapping[str, Any] | None = None) -> None:
         rows = (origin or {}).get("plugins")
+        # The valid plug-in records of a stored run, by kind and name.
         self._stored = {
             (row["kind"], row["name"]): row
             for row in (rows if isinstance(rows, list) else ())
             if isinstance(row, dict) and all(isinstance(row.get(key), str) for key in Plugin._fields)
         }
+        # Each plug-in in use → the text of its file, or None if it is installed code.
         self._used: dict[Plugin, str | None] = {}
         self.warnings: list[str] = []
         self.is_resolved = bool(origin)
@@ -85,9 +87,8 @@ class PluginUsage:
 
     def _add_text(self, kind: str, name: str, source: str, text: str) -> str:
         """Record the use of a file, with its hash and text, and return the text."""
-        self._used[Plugin(kind, name, source, hashlib.sha256(text.encode(errors="replace")).hexdigest())] = (
-            text
-        )
+        sha256 = hashlib.sha256(text.encode(errors="replace")).hexdigest()
+        self._used[Plugin(kind, name, source, sha256)] = text
         return text
 
     def used(self) -> tuple[Plugin, ...]:

@@ -32,7 +32,11 @@ carries over to those loads, for exactly the same text.
 
 
 def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_exec: bool) -> None:
-    """Add the predicates of ``files`` to the context."""
+    """Add the custom predicates that the Python ``files`` define to the context.
+
+    A file is executed only with ``allow_exec``. Without it, the file's predicates are recorded as
+    unavailable, unless this process has already executed the same text.
+    """
     classes: dict[str, type[Predicate]] = {}
     for index, file in enumerate([files] if isinstance(files, str) else files):
         loc: Loc = ("predicates",) if isinstance(files, str) else ("predicates", index)
@@ -42,7 +46,7 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
                 raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
             text = context.plugins.read(_KIND, file, context.home / file)
             names = _declared_predicates(file, text, [*classes, *context.unavailable, "is", "not"])
-            context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.where(loc, False)))
+            context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.value_position(loc)))
             if allow_exec and text not in _executed:
                 _executed[text] = _execute(file, text, names)
             classes |= _executed.get(text, {})
@@ -60,7 +64,11 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
 
 
 def _declared_predicates(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:
-    """Map each predicate name in a file to its class name, without executing the file."""
+    """Map each predicate name in a file to its class name, without executing the file.
+
+    A predicate is declared as ``class MyCheck(…, name="my_check")``. Raises PluginError for invalid Python,
+    for a name that is invalid or ``taken``, and for a file without predicates.
+    """
     try:
         tree = ast.parse(text, file)
     except SyntaxError as error:

@@ -55,6 +55,7 @@ def _read_string(raw: str, loc: Loc, context: Context) -> That | None:
     if _BARE.match(raw):
         if raw in context.defined:
             return _read_definition(raw, loc, context)
+        # Built-in and file predicates take precedence over a fact of the same name, but plug-ins do not.
         if context.reserves(raw) or (raw not in (context.facts or ()) and _is_predicate(raw, context)):
             return _read_predicate(raw, {}, loc, context, text=raw)
         if not _is_fact(raw, context):
@@ -90,7 +91,7 @@ def _is_fact(name: str, context: Context) -> bool:
     """
     if context.facts is not None:
         return name in context.facts
-    return not difflib.get_close_matches(name, [*context.predicates, *context.defined], 1, 0.8)
+    return not difflib.get_close_matches(name, [*context.predicates, *context.defined], n=1, cutoff=0.8)
 
 
 def _unknown_name_message(word: str, context: Context) -> str:
@@ -119,6 +120,7 @@ def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
         if len(context.open_definitions) >= MAX_LEVELS:
             context.report.add(loc, f"definitions are nested more than {MAX_LEVELS} levels deep")
             return None
+        # ``open_definitions`` is the stack of definitions being parsed. A definition is in no step (-1).
         outer_definitions, outer_step = context.open_definitions, context.step
         context.open_definitions, context.step = (*outer_definitions, name), -1
         context.definitions[name] = _bounded_definition(
@@ -132,6 +134,7 @@ def _bounded_definition(name: str, inner: That | None, context: Context) -> That
     """Wrap a parsed definition under its name; report it and return None if it expands too far."""
     if inner is None:
         return None
+    # A plain list becomes the definition itself. Anything else becomes its only part.
     definition = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
     leaves, levels = _expanded_size(definition, {})
     if leaves > MAX_LEAVES or levels > MAX_LEVELS:
@@ -148,16 +151,14 @@ def _bounded_definition(name: str, inner: That | None, context: Context) -> That
 def _expanded_size(expression: That, cache: dict[int, tuple[int, int]]) -> tuple[int, int]:
     """Return an expression's expanded leaf count and depth, memoizing shared subexpressions."""
     if id(expression) not in cache:
-        children = (
-            expression.parts
-            if isinstance(expression, All)
-            else (expression.inner,)
-            if isinstance(expression, Not)
-            else ()
-        )
+        children: tuple[That, ...] = ()
+        if isinstance(expression, All):
+            children = expression.parts
+        elif isinstance(expression, Not):
+            children = (expression.inner,)
         sizes = [_expanded_size(part, cache) for part in children]
-        leaves = sum(size[0] for size in sizes) if children else 1
-        cache[id(expression)] = leaves, 1 + max((size[1] for size in sizes), default=0)
+        leaves = sum(child_leaves for child_leaves, _ in sizes) if children else 1
+        cache[id(expression)] = leaves, 1 + max((child_depth for _, child_depth in sizes), default=0)
     return cache[id(expression)]
 
 
@@ -238,12 +239,16 @@ def _placeholder_predicate(name: str, context: Context) -> Predicate:
 
 
 def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> That | None:
-    """Validate a predicate's fields, and record the facts, programs and workloads that it uses."""
+    """Validate a predicate's fields, and record the facts, programs and workloads that it uses.
+
+    ``text`` is the predicate as written, for display. Return None after reporting invalid fields.
+    """
     if name in context.unavailable or name not in context.predicates:
         return Named(_placeholder_predicate(name, context), text)
     cls = context.predicates[name]
     if name not in context.file_predicates:
         context.plugins.add(catalogue().plugin(name))
+    # A bare value is allowed only if the predicate has a short form.
     if raw is None or not (isinstance(raw, dict) or cls.short):
         required = [
             field.alias or field_name for field_name, field in cls.model_fields.items() if field.is_required()
@@ -264,6 +269,7 @@ def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: st
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
         context.of_loads.append((cast("WorkloadPredicate", validated), position))
     if validated.watched_patterns():
+        # Report a log pattern that YAML cut short at a " #".
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))
     return Named(validated, text)

@@ -51,8 +51,9 @@ class PresetFile:
         self.name, self.text = name, text
         self.data: dict[str, Any] = document.data if isinstance(document.data, dict) else {}
         self.report = Report(document.where, found=document.problems)
-        self.context = Context(self.report, {}, {}, words=document.words, in_preset=True)
+        self.context = Context(self.report, faults={}, predicates={}, words=document.words, in_preset=True)
         self.about, self.source = (str(self.data.get(key) or "") for key in ("about", "source"))
+        # ``tried`` is the level to which the preset has been tested.
         self.tried = str(self.data.get("tried", "documented"))
         if self.tried not in TEST_LEVELS:
             self.report.add(("tried",), f"'tried' must be one of {', '.join(TEST_LEVELS)}")
@@ -99,6 +100,7 @@ def read_external(
         if use.endswith(SUFFIXES):
             folder = context.folder if loc[0] == "network" else context.home
             text = context.plugins.read(kind, use, folder / use)
+        # Prefer a stored run's copy to the installed file.
         elif not (text := context.plugins.stored_text(kind, use) or ""):
             text = context.plugins.read(kind, use, INSTALLED.get(use, Path(use)), source_of("preset", use))
     except PluginError as error:
@@ -109,5 +111,6 @@ def read_external(
     context.report.found.extend(file.report.found)
     if loc[0] == "workload":  # the caller records observer commands, also those of bundled presets
         context.programs.extend(file.context.programs)
+    # The preset's references are checked with the scenario's, at the position that uses the preset.
     context.mentions.extend(replace(mention, loc=loc) for mention in file.context.mentions)
     return None if file.report.found else parsed

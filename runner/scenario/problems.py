@@ -65,9 +65,19 @@ class Report:
             return
         if settle:
             self.settled.add(position)
+        # Index the problem by source position (``places``) and by document path (``ways``).
         self.places.add(position)
         self.ways.add(loc)
+        # ``note`` returns a hint for the value, such as the parameter that supplied it.
         self.found.append(Problem(position.file, position.line, position.column, message + self.note(loc)))
+
+    def value_position(self, loc: Loc) -> Position:
+        """Return the source position of the value at ``loc``."""
+        return self.where(loc, False)
+
+    def key_position(self, loc: Loc) -> Position:
+        """Return the source position of the key at ``loc``."""
+        return self.where(loc, True)
 
     def found_within(self, loc: Loc) -> bool:
         """Return whether a problem was reported at or below ``loc``.
@@ -81,7 +91,7 @@ class Report:
 
         ``places`` has the source positions of all reported problems.
         """
-        return not self.places.isdisjoint((self.where(loc, True), self.where(loc, False)))
+        return not self.places.isdisjoint((self.key_position(loc), self.value_position(loc)))
 
 
 def spelling_hint(word: str, known: Iterable[str]) -> str:
@@ -93,10 +103,11 @@ def spelling_hint(word: str, known: Iterable[str]) -> str:
 def closest_name(word: str, known: Iterable[str]) -> str:
     """Return the known name that is most similar to ``word``, or an empty string if none is."""
     names = list(known)
+    # Comparing is slow, so a long list is reduced to names with the same first letter.
     if len(names) > MAX_CANDIDATES:
         names = [name for name in names if name[:1] == word[:1].lower()][:MAX_CANDIDATES]
     for spelling in dict.fromkeys((str(word), str(word).lower())):
-        if matches := difflib.get_close_matches(spelling, names, 1, 0.6):
+        if matches := difflib.get_close_matches(spelling, names, n=1, cutoff=0.6):
             return matches[0]
     return ""
 
@@ -108,7 +119,7 @@ def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
     """
     names = list(known)
     return any(
-        written_key not in names and difflib.get_close_matches(written_key, names, 1, 0.6) == [key]
+        written_key not in names and difflib.get_close_matches(written_key, names, n=1, cutoff=0.6) == [key]
         for written_key in written
     )
 
@@ -134,7 +145,7 @@ def typo_hint(text: str) -> str:
 
 
 def typo_hint_at(data: Any, loc: Loc) -> str:
-    """Return the ``typo_hint`` for the value at ``loc``, or for its key."""
+    """Return a hint about a stray space or Unicode look-alike in the value or key at ``loc``, if any."""
     value = data
     for part in loc:
         exists = isinstance(value, dict) and part in value

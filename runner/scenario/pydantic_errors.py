@@ -43,6 +43,8 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
 
     Invalid keys are dropped and validation is retried, so that one error does not hide errors from later
     checks. Returns None if the remainder is invalid too, as when a required key was dropped.
+
+    ``what`` names the mapping in messages, as in "unknown key 'x' in an expectation".
     """
     try:
         model = cls.model_validate(raw)
@@ -67,7 +69,9 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
 def _field_accepting_list(cls: type[BaseModel], raw: Any) -> str | None:
     """Find the field that would accept a list which was wrongly given in place of a mapping."""
     # Only a list that is given to a model with a short form can be this mistake.
-    for key in keys_of(cls) if isinstance(raw, list) and getattr(cls, "short", None) else ():
+    if not (isinstance(raw, list) and getattr(cls, "short", None)):
+        return None
+    for key in keys_of(cls):
         with suppress(ValidationError):
             cls.model_validate({key: raw})
             return key
@@ -79,6 +83,7 @@ def _report_errors(
 ) -> set[str]:
     """Report each pydantic error at its document path; return the top-level keys that are invalid."""
     invalid_keys: set[str] = set()
+    # The messages by (document path, whether they concern the key rather than the value).
     by_loc: dict[tuple[Loc, bool], list[str]] = {}
     incomplete: set[Loc] = set()
     for detail in error.errors(include_url=False):
@@ -93,6 +98,7 @@ def _report_errors(
             )
         elif detail["type"] == "missing":
             parent = _value_at(raw, path)
+            # A misspelt key is reported as unknown, so it is not also reported as missing.
             if isinstance(parent, dict) and misspelt(
                 str(detail["loc"][-1]), parent, _allowed_keys(cls, detail["loc"][:-1])
             ):
@@ -104,6 +110,7 @@ def _report_errors(
         else:
             message = _format_error(detail)
             value = _value_at(raw, path)
+            # If the error's type is the name of one of the mapping's keys, point at that key.
             if isinstance(value, dict) and detail["type"] in value:
                 path, is_key = (*path, detail["type"]), True
             elif detail["type"] == "union_tag_invalid":
@@ -173,9 +180,8 @@ def _format_error(detail: Any) -> str:
         tag, choices = context["tag"], re.findall(r"'([^']+)'", context["expected_tags"])
         return f"{format_value(tag)} is not one of {', '.join(choices)}{spelling_hint(tag, choices)}"
     if kind in ("greater_than", "greater_than_equal", "less_than", "less_than_equal"):
-        sign = {"greater_than": ">", "greater_than_equal": ">=", "less_than": "<", "less_than_equal": "<="}[
-            kind
-        ]
+        signs = {"greater_than": ">", "greater_than_equal": ">=", "less_than": "<", "less_than_equal": "<="}
+        sign = signs[kind]
         limit = next((context[k] for k in ("gt", "ge", "lt", "le") if k in context), "")
         return f"{format_value(value)} must be {sign} {limit}"
     if kind in ("too_short", "string_too_short"):
@@ -195,13 +201,15 @@ def _legacy_boolean_hint(value: Any) -> str:
 
 def _pattern_error(value: str, pattern: str) -> str:
     """Describe a pattern mismatch. For names, also suggest a valid spelling."""
-    if "a-z" not in pattern:
+    if "a-z" not in pattern:  # not the pattern of a name
         return f"invalid: it must match {pattern}"
     # Find out which characters the pattern allows by trying sample names.
     punctuation = [character for character in "._-" if re.search(pattern, f"ab{character}ab")]
     digits = ["digits"] if re.search(pattern, "ab1") else []
-    *allowed, last = "letters" if re.search(pattern, "Ab") else "lowercase letters", *digits, *punctuation
-    slug = re.sub(r"[^a-z0-9]+", (punctuation or [""])[-1], value.lower()).strip("_-")
+    letters = "letters" if re.search(pattern, "Ab") else "lowercase letters"
+    *allowed, last = letters, *digits, *punctuation
+    separator = punctuation[-1] if punctuation else ""
+    slug = re.sub(r"[^a-z0-9]+", separator, value.lower()).strip("_-")
     hint = f"; did you mean '{slug}'?" if re.search(pattern, slug) else ""
     return f"not a valid name: use only {', '.join(allowed)} and {last}{hint}"
 
@@ -256,11 +264,13 @@ def _models_at(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[type[Ba
             for nested in models_in(field.annotation)
         ]
         tagged = [model for model in models if "type" in model.model_fields and part in _tags(model)]
+        # A part is a field name, a union tag, or something that keeps the models, such as a list index.
         models = field_models or tagged or models
     return models
 
 
 def _tags(cls: type[BaseModel]) -> tuple[Any, ...]:
+    """Return the values of ``type`` that select this model in a tagged union."""
     return typing.get_args(cls.model_fields["type"].annotation)
 
 
@@ -285,7 +295,7 @@ def fields_of(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[str, Any, 
 
 
 def _coercion_errors(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[Loc, str]]:
-    """Report unwanted pydantic coercions, such as a string accepted as a boolean or number."""
+    """Yield (path, message) for each unwanted pydantic coercion, such as text accepted as a number."""
     for _, value, raw_value, field_loc in fields_of(model, raw, loc):
         if isinstance(value, bool):
             if not isinstance(raw_value, bool):

@@ -61,8 +61,13 @@ def references(scenario: Scenario) -> list[Reference]:
         ):
             continue  # the driver reports what runs in an existing network
         words = [word for text in texts for word in _expand_per_node(text, node_names)]
-        for folder in (scenario.folder,) if is_release else dict.fromkeys((scenario.folder, scenario.home)):
-            if keys[-1] in _PATHS:
+        # The nodes' paths are relative to the network's folder. The test's may also be relative to the
+        # scenario's folder (``home``).
+        base_folders = (
+            [scenario.folder] if is_release else list(dict.fromkeys((scenario.folder, scenario.home)))
+        )
+        for folder in base_folders:
+            if keys[-1] in _PATHS:  # plain paths, as opposed to a command line
                 paths = [resolved for word in words if os.path.exists(resolved := _absolute(word, folder))]
             else:
                 search_path = is_release and keys[-1] == "run"
@@ -103,13 +108,17 @@ def shell_variables(scenario: Scenario) -> list[str]:
     if not (deploy and deploy.compose):
         return []
     overridden = {*deploy.env, "SEATRIAL_DEPLOYMENT"}
+    # ``place`` has the driver settings. An explicit Docker ``engine`` overrides the shell's choice.
     if scenario.network.place.get("engine"):
         overridden |= {"DOCKER_HOST", "DOCKER_CONTEXT"}
     return sorted(variables_of([_absolute(file, scenario.folder) for file in deploy.compose]) - overridden)
 
 
 def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[str, ...], list[str]]]:
-    """Yield a deployment's files and commands in the form of ``_mentions``."""
+    """Yield a deployment's files and commands as (keys that lead to a value, its strings).
+
+    The last key is ``files`` for paths, and ``command`` for the words of a command line.
+    """
     for key in deploy.backend.files:
         yield from _mentions(getattr(deploy, key), ("network", "deploy", "files"))
     for manifest in deploy.manifests or ():
@@ -136,11 +145,12 @@ def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[R
     scenario_folders = [_absolute(".", folder) + "/" for folder in (scenario.folder, scenario.home)]
     for folder in sorted(folders):
         if folder.count("/") > 1 and not any(path.startswith(f"{folder}/") for path in scenario_folders):
-            yield Reference(folder, True, "folder")
-            for file in sorted(members(folder), key=lambda path: path.count("/"))[:MAX_MEMBERS]:
+            yield Reference(folder, release=True, kind="folder")
+            shallowest_first = sorted(members(folder), key=lambda path: path.count("/"))
+            for file in shallowest_first[:MAX_MEMBERS]:
                 with suppress(OSError):
                     if os.path.getsize(file) <= _MEMBER_BYTES:
-                        yield Reference(file, True, "member")
+                        yield Reference(file, release=True, kind="member")
 
 
 def members(path: str) -> list[str]:
@@ -159,13 +169,16 @@ def members(path: str) -> list[str]:
 def _mentions(value: Any, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], list[str]]]:
     """Yield the strings under each key that may name files, with the keys that lead there."""
     if keys and keys[-1] in (*_COMMANDS, *_PATHS, "env"):
-        items = value.values() if isinstance(value, Mapping) else value
-        is_collection = isinstance(value, Mapping | list | tuple)
-        yield keys, [item for item in (items if is_collection else [value]) if isinstance(item, str) and item]
+        if isinstance(value, Mapping):
+            items = list(value.values())
+        else:
+            items = list(value) if isinstance(value, list | tuple) else [value]
+        yield keys, [item for item in items if isinstance(item, str) and item]
         if isinstance(value, Mapping) and "PYTHONPATH" in value:
             yield (*keys, "PYTHONPATH"), str(value["PYTHONPATH"]).split(":")
     elif isinstance(value, Mapping):
         for key, child in value.items():
+            # These sections hold data, whose keys could be mistaken for keys that name files.
             if key not in ("resolved", "parameters", "sweep", "secrets", "found", "facts", "json", "params"):
                 yield from _mentions(child, (*keys, str(key)))
     elif isinstance(value, list | tuple):

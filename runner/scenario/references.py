@@ -51,7 +51,7 @@ def _referenced_names(value: Any) -> Iterator[str]:
 
 def names_in_step(written: Mapping[str, Any]) -> frozenset[str]:
     """Return the names that a raw step references, or an empty set if it is invalid."""
-    parsed = read_step(written, (), "", 0, _fragment_context(), 0)
+    parsed = read_step(written, loc=(), name="", index=0, context=_fragment_context(), line=0)
     return names_in(parsed and parsed.step)
 
 
@@ -60,7 +60,7 @@ def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any])
 
     The set is empty if the expectation is invalid.
     """
-    parsed = read_expectation(written, (), _fragment_context(defined), 0)
+    parsed = read_expectation(written, loc=(), context=_fragment_context(defined), line=0)
     return names_in(parsed and parsed.made)
 
 

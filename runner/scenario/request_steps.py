@@ -29,6 +29,7 @@ def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
         for name, raw_operation in (raw or {}).items()
     }
     context.operations = declared
+    # An operation whose ``undo`` is invalid becomes invalid too.
     for name, operation in declared.items():
         if operation and operation.undo and not _undo_of(operation, (*loc, name), context):
             declared[name] = None
@@ -55,7 +56,11 @@ def _read_operation(name: str, raw: Any, loc: Loc, context: Context) -> Request 
 
 
 def read_request(request: Request, lasting: Duration | str | None, loc: Loc, context: Context) -> Request:
-    """Complete a step's request with its operation and its ``for``, and check it."""
+    """Complete and check the request of a ``request`` step.
+
+    A request that names an ``operation`` takes its fields from ``network.operations``. ``lasting`` is the
+    step's ``for``: the clock time after which the ``undo`` operation is sent.
+    """
     if request.operation is not None:
         if (declared := _declared_operation(request.operation, (*loc, "operation"), context)) is None:
             return request
@@ -78,7 +83,7 @@ def check_request(request: Request, loc: Loc, context: Context) -> None:
     _check_request_fields(request, loc, context)
     for sent_request in _with_reversal(request):
         if sent_request.command and not context.report.found_within(loc):
-            position = context.report.where(loc, False)
+            position = context.report.value_position(loc)
             context.programs.append(
                 ForeignProgram("request", str(sent_request.command[0]), sent_request.summary, position)
             )
@@ -122,7 +127,7 @@ def _check_request_fields(request: Request, loc: Loc, context: Context) -> None:
     if kind is None:
         context.report.add(loc, "'request' needs one of http, rpc, grpc and command")
         return
-    check(fields, kind, request.query, loc, {}, context, needs_facts=False)
+    check(fields, kind, request.query, loc, ports={}, context=context, needs_facts=False)
 
 
 def step_queries(scenario: Scenario) -> list[Observe]:

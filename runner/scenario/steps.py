@@ -38,19 +38,26 @@ class ParsedStep:
 
 
 def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line: int) -> ParsedStep | None:
-    """Parse the step ``name`` at ``loc``, and add problems to the context's report."""
+    """Parse the step ``name`` at ``loc``, and add problems to the context's report.
+
+    ``index`` is the step's position in the timeline, and ``line`` its line in the file. Return None if the
+    step is not a mapping. If its fields or its fault cannot be parsed, the result's ``step`` is None.
+    """
     if not isinstance(raw, dict):
         context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
     kind = _read_fault_kind(raw, loc, context)
-    context.step = index
+    context.step = index  # references are attributed to this step until it is reset to -1
     fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
     fault_class = context.faults.get(kind)
-    parsed = ParsedStep(index, loc, name, kind, raw, None, fault_class.momentary if fault_class else False)
+    parsed = ParsedStep(
+        index, loc, name, kind, raw, step=None, momentary=fault_class.momentary if fault_class else False
+    )
     fault = None
     if fault_class is not None:
         fault_loc = (*loc, kind)
         subject = f"fault '{kind}'"
+        # A bare value is allowed only if the fault has a short form.
         if fault_class.short is None and not isinstance(raw[kind], dict):
             fault_keys = [key for key in keys_of(fault_class) if key not in Targets.model_fields]
             fault_keys = [*(["of"] if issubclass(fault_class, Targets) else []), *fault_keys]
@@ -171,6 +178,7 @@ def _check_step(
     has_unknown_keys = any(name not in STEP_KEYS and name != kind for name in raw)
 
     def is_set(key: str) -> bool:
+        # A misspelt key counts as set, so that it is not also reported as missing.
         return key in raw or (has_unknown_keys and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
 
     if not is_set("at") and not is_set("when"):

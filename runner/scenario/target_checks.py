@@ -35,10 +35,12 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
         for mention in context.mentions
         if mention.kind == "target" and _refers_to_step(mention.value, names)
     }
+    # Nodes that wait for a later start cannot be targets, unless some step can start them.
     absent = frozenset(
         member for group in read.groups if group.made and group.made.waits for member in group.members
     )
     has_start_step = _any_start(drafts)
+    # Steps with the same fault and duration have the same result, so each is tried once.
     error_cache: dict[tuple[str, str, float | None], str | None] = {}
     for parsed in drafts:
         if parsed.step is None or parsed.index in dependent_steps:
@@ -58,7 +60,7 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
         message = error_cache[key]
         if message is not None:
             loc = _error_location(parsed)
-            if not context.report.found_at(loc) and not _names_unknown(parsed, names, context):
+            if not context.report.found_at(loc) and not _has_unknown_target(parsed, names, context):
                 context.report.add(loc, message)
 
 
@@ -88,10 +90,11 @@ def _any_start(parsed_steps: Sequence[ParsedStep]) -> bool:
 
 
 def _refers_to_step(word: Any, names: Names) -> bool:
+    """Return whether a node selector has the form ``STEP`` or ``STEP.…``."""
     return isinstance(word, str) and word.split(".")[0] in names.steps
 
 
-def _names_unknown(parsed: ParsedStep, names: Names, context: Context) -> bool:
+def _has_unknown_target(parsed: ParsedStep, names: Names, context: Context) -> bool:
     """Return whether the step names an unknown target, which is reported separately."""
     known_names = {"nodes", *names.groups, *names.nodes}
     return any(
@@ -116,5 +119,5 @@ def _error_location(parsed: ParsedStep) -> Loc:
 
 
 def node_infos(read: ParsedNetwork) -> tuple[NodeInfo, ...]:
-    """Return the declared nodes in the form that selectors use."""
-    return describe_nodes(Network("", members(read.groups)))
+    """Return the nodes of the parsed network ``read`` in the form that selectors use."""
+    return describe_nodes(Network(driver="", groups=members(read.groups)))

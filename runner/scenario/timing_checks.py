@@ -42,7 +42,10 @@ class _TimeResolver:
             return None
 
     def times(self, parsed: ParsedStep) -> Times | None:
-        """Return a step's start and end, or None if they cannot be determined."""
+        """Return a step's earliest start and end, or None if they cannot be determined.
+
+        The results are cached in ``known``, by step name.
+        """
         chain = {parsed.name: parsed}
         last_step = parsed
         # Follow the chain of ``at`` references, then resolve it from its far end.
@@ -77,8 +80,8 @@ class _TimeResolver:
         resolved = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
         if resolved is None:
             return None
-        # ``resolved`` is (earliest start, whether it is exact).
-        start, exact = resolved[0], resolved[1] and step.when is None
+        start, is_at_exact = resolved
+        exact = is_at_exact and step.when is None  # a ``when`` condition can delay the start
         if start < 0:
             self.context.report.add(
                 (*parsed.loc, "at"),
@@ -100,15 +103,20 @@ class _TimeResolver:
             return None, True
         duration_s = self.seconds(step.lasting if isinstance(step.lasting, Duration) else Duration(0))
         exact = step.until is None and step.roll is None and not step.fault.beside
-        length = (0.0 if step.until is not None else duration_s or 0.0) + (
-            (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
-        )
+        # An ``until`` condition may end the fault at once. A gradual heal adds to the duration.
+        min_active_s = 0.0 if step.until is not None else (duration_s or 0.0)
+        heal_s = (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
+        length = min_active_s + heal_s
         if step.repeat is not None:
             length += (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
         return length, exact and duration_s is not None
 
     def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
-        """Return the earliest value of a scheduled time in seconds, and whether it is exact."""
+        """Return the earliest value of a scheduled time in seconds, and whether it is exact.
+
+        ``moment`` is the ``at`` of the step ``parsed``: an anchor and a signed offset. Return None if the
+        offset's unit or the anchor step's times are unknown.
+        """
         offset_s = self.seconds(moment.plus)
         if offset_s is None:
             return None
@@ -116,6 +124,7 @@ class _TimeResolver:
         if moment.anchor == "steady":
             return offset_s, True
         if moment.anchor in ("next", "nth"):
+            # The boundary of a protocol unit, as in "next epoch", is known only at run time.
             return max(0.0, offset_s), False
         name, occurrence = split_occurrence(moment.name)
         other = self.names.steps.get(name)
@@ -141,6 +150,7 @@ class _TimeResolver:
 
         The end of a fault that runs outside the agents (``beside``) is not known in advance.
         """
+        # ``offset_s`` is the time from the step's first occurrence to the one that is referred to.
         offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
@@ -161,6 +171,7 @@ class _TimeResolver:
             )
             return None
         if occurrence is not None and step is not None and step.repeat is not None:
+            # ``times.end`` is the end of the last occurrence, so go back to the end of the first.
             repeats_s = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
             return times.end - repeats_s + offset_s + plus_s, times.exact_end
         return times.end + plus_s, times.exact_end
@@ -222,6 +233,7 @@ def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) ->
     if step.repeat is not None and duration_s is not None:
         heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
         every_s = resolver.seconds(step.repeat.every)
+        # An occurrence must be healed before the next begins. With ``until``, it may end in time.
         if (
             every_s is not None
             and step.repeat.times > 1

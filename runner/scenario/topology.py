@@ -48,6 +48,7 @@ def read_topology(
             topology = _with_file(
                 topology, _read_file(resolve_path(topology.file, loc, context), names), names
             )
+            # Store the edges in place of the file name.
             raw["topology"] = {key: value for key, value in settings.items() if key != "file"} | {
                 "edges": topology.edges
             }
@@ -96,6 +97,7 @@ def _read_file(path: Path, names: Sequence[str]) -> GraphFile:
 def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
     """Return the label that identifies each vertex: a node name if it has one, else a number or its ID."""
     ids = {vertex: vertex for vertex in graph.edges}
+    # The label attributes that contain node names. They must be complete and agree with each other.
     with_node_names = {
         key: by_vertex
         for key, by_vertex in graph.labels.items()
@@ -110,6 +112,7 @@ def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
             )
     if with_node_names or _has_node_names(ids, names):
         return next(iter(with_node_names.values()), ids)
+    # Without node names, prefer an attribute that numbers the vertices.
     sortable = (
         by_vertex
         for by_vertex in graph.labels.values()
@@ -149,6 +152,7 @@ def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:
     if len(labels) != len(names):
         remedy = _look_alikes(labels.values()) or "change 'count', or label the vertices with node names"
         raise ValueError(f"the file has {len(labels)} vertices for {len(names)} nodes: {remedy}")
+    # Pair the vertices with the nodes in numeric order, or else in the order of the file.
     node_of = dict(zip(_in_numeric_order(labels.values()) or labels.values(), names, strict=True))
     return {vertex: node_of[label] for vertex, label in labels.items()}
 

@@ -50,12 +50,13 @@ def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:
 
 
 def with_twin_keys(network: Network, steps: Iterable[Step]) -> Network:
-    """Return the network with final set-up steps that copy the keys."""
+    """Return the network with extra set-up steps that copy each original node's key files to its twin."""
     copies = [
         Setup.model_validate({"of": twin, "copy": f"${original}.data/{key}", "to": f"$data/{key}"})
         for step in steps
         if isinstance(step.fault, Twins)
         for twin, original in step.fault.pairs(describe_nodes(network)).items()
+        # Set-up steps expand variables, so a dollar sign in a path is escaped.
         for key in (key.replace("$", "$$") for key in step.fault.keys)
     ]
     return replace(network, setup=(*network.setup, *copies))

@@ -61,6 +61,11 @@ class Checker:
         *,
         spellings: Mapping[str, str] | None = None,
     ) -> None:
+        """Prepare to check ``data``, the document after substitution of the parameter ``values``.
+
+        ``whole`` is the assembled document before substitution, with its source texts and folders. ``origin``
+        has the metadata of a stored run, whose recorded parameters take precedence; otherwise it is empty.
+        """
         self.whole, self.data, self.report, self.values = whole, data, report, values
         self.origin, self.sha256 = origin, sha256
         self._recorded = parameters.recorded(values, spellings or {})
@@ -80,7 +85,11 @@ class Checker:
         )
 
     def scenario(self, *, allow_exec: bool = False) -> Scenario | None:
-        """Return the validated scenario, or None if any problem was reported."""
+        """Return the validated scenario, or None if any problem was reported.
+
+        All sections are parsed first, and then checked against each other. ``origin`` is empty unless the
+        scenario is a run's stored copy.
+        """
         top = self._read_top_level()
         self._load_predicate_files(top.predicates if top else None, allow_exec=allow_exec)
         parsed_network = read_network(self.data.get("network"), ("network",), self.context)
@@ -172,7 +181,7 @@ class Checker:
 
         def read_one(raw: Any, loc: Loc) -> ParsedStep | None:
             index = int(loc[1]) if len(loc) > 1 else 0
-            line = lines[index] if index < len(lines) else self.report.where(loc, False).line
+            line = lines[index] if index < len(lines) else self.report.value_position(loc).line
             return read_step(raw, loc, step_names[index], index, self.context, line)
 
         parsed_steps = self._read_list("timeline", read_one)
@@ -184,7 +193,7 @@ class Checker:
         """Parse one expectation. A stored run keeps its original line numbers."""
         lines = self.origin.get("lines", {}).get("expect", []) if self.origin else []
         index = int(loc[1])
-        line = lines[index] if index < len(lines) else self.report.where(loc, False).line
+        line = lines[index] if index < len(lines) else self.report.value_position(loc).line
         return read_expectation(raw, loc, self.context, line)
 
     def _read_list(self, key: str, read_item: Any) -> list[Any]:

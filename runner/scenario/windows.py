@@ -60,12 +60,14 @@ def window_times(
     ``ends`` is None for the end of the run. A ``during`` window opens ``within`` after ``begins``. An
     ``after`` window opens at ``ends`` and lasts ``within`` plus ``hold``. A ``before`` window is the hold
     period that ends at the steady state, passed as ``begins``. An ``always`` window is the whole interval.
+
+    The result's ``limit`` is the latest start of the hold period. ``learnt_s`` is the default for ``hold``.
     """
     within, hold = within_and_hold(expectation, units, learnt_s)
     if expectation.phase == "before":
-        return WindowTimes(begins - hold, begins - hold, begins, hold)
+        return WindowTimes(opens=begins - hold, limit=begins - hold, closes=begins, hold_s=hold)
     if expectation.phase == "during":
-        return WindowTimes(begins + within, begins + within, ends, 0.0)
+        return WindowTimes(opens=begins + within, limit=begins + within, closes=ends, hold_s=0.0)
     if expectation.phase == "always" or ends is None:
-        return WindowTimes(begins, begins, ends, 0.0)
-    return WindowTimes(ends, ends + within, ends + within + hold, hold)
+        return WindowTimes(opens=begins, limit=begins, closes=ends, hold_s=0.0)
+    return WindowTimes(opens=ends, limit=ends + within, closes=ends + within + hold, hold_s=hold)

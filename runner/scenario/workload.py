@@ -84,6 +84,7 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
         workload = _read_one_workload(raw_workload, workload_loc, context, known)
         if workload is None:
             continue
+        # A duplicate name is an error if it is explicit. A default name gets a number instead.
         if any(workload.name == other.name for other in workloads):
             if isinstance(raw_workload, dict) and "name" in raw_workload:
                 context.report.add(
@@ -111,6 +112,7 @@ def _read_one_workload(
     collect(fields, verbatim, loc, context)
     _check_static_selectors(raw, loc, context)
     preset = None
+    # ``send`` either names a preset or is a request of its own.
     if isinstance(fields.send, str) or fields.send.use is not None:
         preset = _preset_with_overrides(fields.send, raw, loc, context, node_variables)
         if preset is None:
@@ -140,22 +142,23 @@ def _read_one_workload(
         reject_register_variables(filter(None, (send, find, read)), node_variables, loc, context)
     if send is None:
         return None
+    # A client program receives the keys on its input. Any other request needs a variable to be unique.
     if (find or read) and send.program == () and preset is None and "$" not in request_text(send):
         text = "every request would be the same, so no write could be read back: put '$key' in the request"
         context.report.add((*loc, "send"), text)
     return Workload(
-        fields.name or (preset.name if preset else "load"),
-        send,
-        find,
-        fields.rate or DEFAULT_RATE_HZ,
-        fields.timeout,
-        fields.to or Targets(),
-        (fields.find and fields.find.at) or Targets(),
-        fields.find.within if fields.find else Duration(30),
-        preset.name if preset else "",
-        read,
-        fields.read.at if fields.read else None,
-        register,
+        name=fields.name or (preset.name if preset else "load"),
+        send=send,
+        find=find,
+        rate_hz=fields.rate or DEFAULT_RATE_HZ,
+        timeout=fields.timeout,
+        to=fields.to or Targets(),
+        at=(fields.find and fields.find.at) or Targets(),
+        within=fields.find.within if fields.find else Duration(30),
+        preset=preset.name if preset else "",
+        read=read,
+        read_at=fields.read.at if fields.read else None,
+        register=register,
     )
 
 
@@ -176,6 +179,7 @@ def _preset_with_overrides(
     preset = _find_preset(use, send_loc, context)
     if preset is None:
         return None
+    # Every variable in the preset's requests must be available on the nodes.
     register = preset.register
     templates = preset.send, preset.find, preset.read, *((register.read, register.cas) if register else ())
     request_texts = " ".join(request_text(template) for template in templates if template).replace("$$", "")
@@ -188,6 +192,7 @@ def _preset_with_overrides(
     overrides = request_of(send)
 
     def with_overrides(request: RequestTemplate) -> RequestTemplate:
+        # ``ask`` is the request's query, with its ports and credentials.
         return replace(request, ask=apply_overrides(request.ask, (request.ask,), overrides))
 
     if register:
@@ -215,7 +220,12 @@ def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
 def _read_lookup(
     key: str, fields: ReadFields | None, preset: RequestTemplate | None, raw: Any, loc: Loc, context: Context
 ) -> RequestTemplate | None:
-    """Return ``find`` or ``read``: the workload's own request, or the preset's with adjustments."""
+    """Return ``find`` or ``read``: the workload's own request, or the preset's with adjustments.
+
+    ``key`` says which of the two, and ``preset`` is the preset's request for it. Without a request of its
+    own, the workload can set only the nodes (``at``), the deadline (``within``) and the confirmation depth
+    (``behind``).
+    """
     if fields is None:
         return preset
     if preset is None or raw[key].keys() & {*REQUEST_KINDS}:
@@ -264,6 +274,7 @@ def _validate_requests(
     Returns the workload with its requests parsed, or None if a request is unusable.
     """
     with_models = raw
+    # At the workload's top level, also validate the requests inside its ``register``.
     if requests is _REQUESTS and isinstance(raw, dict) and isinstance(raw.get("register"), dict):
         register = _validate_requests(raw["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
         if register is None:
@@ -325,7 +336,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
     """Parse the requests of a workload preset file; None if they are missing or invalid."""
     if not file.has("send", "register" if "register" in file.data else "find"):
         return None
-    data = _restore_arguments(file.data, (), file.context)
+    data = _restore_arguments(file.data, loc=(), context=file.context)
     templates: dict[str, RequestTemplate | None] = {}
     for key, cls in _REQUESTS.items():
         fields = validate_model(cls, data[key], (key,), file.report) if key in data else None
@@ -358,4 +369,6 @@ def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Regi
     """Parse the ``register`` section of a preset file; None if it is invalid."""
     parts = _validate_requests(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
     fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
-    return None if fields is None else parse_register(fields, data, send, None, (), file.context)
+    if fields is None:
+        return None
+    return parse_register(fields, data, send, preset=None, loc=(), context=file.context)

@@ -39,7 +39,7 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
         elif not matching:
             hint = nearest_or_all(str(predicate.load), [workload.name for workload in loads])
             context.report.add(loc, f"there is no workload '{predicate.load}'{hint}")
-        elif not applicable and predicate.registers:
+        elif not applicable and predicate.registers:  # it applies only to register workloads
             text = f"'{predicate.name}' needs a register workload, and '{matching[0].name}' is none"
             context.report.add(loc, f"{text}: use a preset such as etcd-register, or add 'register'")
         elif not applicable:
@@ -59,8 +59,13 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
 def check_availability(
     expected: Sequence[ParsedExpectation], loads: Sequence[Workload], context: Context
 ) -> None:
-    """Report each ``available`` predicate without a ``fact`` if the scenario has no workload either."""
-    for expectation in expected if not loads else ():
+    """Report each ``available`` predicate without a ``fact`` if the scenario has no workload either.
+
+    ``expected`` has the parsed expectations, and ``loads`` the workloads.
+    """
+    if loads:
+        return
+    for expectation in expected:
         predicates = _predicates(expectation.made.that) if expectation.made else ()
         if any(predicate.name == "available" and not predicate.needs().facts for predicate in predicates):
             context.report.add(
@@ -69,7 +74,11 @@ def check_availability(
 
 
 def _unsupported_reason(predicate: WorkloadPredicate, workloads: Sequence[Workload]) -> str:
-    """Return why the workloads' read-back cannot support the predicate, or an empty string."""
+    """Return why the workloads' read-back cannot support the predicate, or an empty string.
+
+    ``included`` and ``nothing_twice`` need a read-back (``find``) that reads blocks by height.
+    ``nothing_twice`` also accepts a client program that counts duplicates.
+    """
     for workload in workloads:
         if workload.find is None:
             return f"the writes of workload '{workload.name}' cannot be read back: give it a 'find'"

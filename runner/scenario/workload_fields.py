@@ -40,6 +40,7 @@ def _value(value: Any) -> Any:
     if match is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
+    # Only the variables that are known for each write can be compared.
     if variable := re.search(r"\$(?!key|word|number)\S+", match[2].replace("$$", "")):
         raise problem(
             "value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(variable[0])
@@ -57,6 +58,7 @@ def _parse_success_condition(value: Any) -> Any:
             v=format_value(value),
             form="result.height > 0",
         )
+    # The groups are the JSON path, the operator and the expected value, which is JSON or plain text.
     path = json_path(match[1])
     try:
         expected = json.loads(match[3])
@@ -71,7 +73,7 @@ def _parse_success_condition(value: Any) -> Any:
 
 def _rate(value: Any) -> Any:
     """Parse a rate such as ``50/s`` into requests per second."""
-    if isinstance(value, float):
+    if isinstance(value, float):  # taken as requests per second
         return value
     if not isinstance(value, str) or not re.fullmatch(_RATE, value):
         raise problem("rate", "{v} is not a request rate: write 50/s or 30/m", v=format_value(value))
@@ -87,6 +89,7 @@ def _rate(value: Any) -> Any:
 
 
 def _schema(pattern: str, example: str) -> Any:
+    """Return a field annotation whose JSON Schema is a string with this pattern and example."""
     return Field(json_schema_extra={"type": "string", "pattern": f"^{pattern}$", "examples": [example]})
 
 

@@ -27,12 +27,18 @@ def parse_register(
     loc: Loc,
     context: Context,
 ) -> Register | None:
-    """Return the register of the workload ``raw`` at ``loc``, or None after reporting its problems."""
+    """Return the register of the workload ``raw`` at ``loc``, or None after reporting its problems.
+
+    ``send`` is the write request. The ``fields`` override those of the preset's register, if there is one.
+    """
     problems_before, register_loc = len(context.report.found), (*loc, "register")
-    for key in (key for key in ("find", "read") if raw.get(key) is not None):
+    for key in ("find", "read"):
+        if raw.get(key) is None:
+            continue
         text = f"'{key}' needs unique keys, but a register overwrites its keys: use a second workload"
         context.report.add((*loc, key), text, key=True)
-    register = preset or Register(fields.keys, send, send if send.program else None)
+    # A client program handles all operations. Otherwise, ``send`` stands in until ``read`` is parsed below.
+    register = preset or Register(fields.keys, read=send, cas=send if send.program else None)
     if "keys" in fields.model_fields_set:
         register = replace(register, keys=fields.keys)
     if fields.read and (
@@ -46,7 +52,7 @@ def parse_register(
         context.report.add(
             register_loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
         )
-    if fields.cas is not None:
+    if fields.cas is not None:  # False disables compare-and-set
         cas = (
             _read_register_request("cas", fields.cas, raw, send, register_loc, context)
             if fields.cas
@@ -63,9 +69,8 @@ def reject_register_variables(
     requests: Iterable[RequestTemplate], known: Collection[str], loc: Loc, context: Context
 ) -> None:
     """Report a register's variables in a workload that has none. ``known`` has the per-node variables."""
-    for name in sorted(
-        {name for request in requests for name in _variables(request)} & {*VARIABLES} - {*known}
-    ):
+    used = {name for request in requests for name in _variables(request)}
+    for name in sorted((used & {*VARIABLES}) - {*known}):
         context.report.add(loc, f"'${name}' is neither a parameter nor a node variable, and needs 'register'")
 
 
@@ -94,7 +99,10 @@ def _base_variables(request: RequestTemplate) -> set[str]:
 
 
 def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Context) -> None:
-    """Report a register request that is a command, uses a foreign variable or lacks a required one."""
+    """Report a register request that is a command, uses a foreign variable or lacks a required one.
+
+    ``key`` is ``send``, ``read`` or ``cas``, and ``_STEMS[key]`` lists the variables that it may use.
+    """
     if request.ask.command:
         text = "a register cannot use 'command', whose exit code is ambiguous: use 'http', 'rpc' or 'program'"
         context.report.add(loc, text, key=True)

@@ -29,7 +29,7 @@ _KINDS_BY_KEY = {
 
 
 def request_text(request: RequestTemplate) -> str:
-    """Return the text in which a request's variables appear."""
+    """Return a request's query (``ask``) and body as one string, in which to search for variables."""
     return f"{request.ask} {request.body}"
 
 
@@ -42,6 +42,7 @@ def parse_request(
         if not context.report.found_within(loc):
             context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
         return None
+    # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
     others = [
         candidate
         for candidate in REQUEST_KINDS
@@ -70,18 +71,30 @@ def parse_request(
     if argv:
         command_line = " ".join(argv).replace("$$", "$")
         context.programs.append(
-            ForeignProgram("workload", argv[0], command_line, context.report.where(loc, False))
+            ForeignProgram("workload", argv[0], command_line, context.report.value_position(loc))
         )
     return _to_request(fields)
 
 
 def _to_request(fields: RequestFields) -> RequestTemplate:
-    """Convert validated fields to a request template. Other requests get the defaults of ``find``."""
+    """Convert validated fields to a request template.
+
+    Only a ``find`` request has lookup options such as ``behind``. Any other request gets their defaults.
+    """
     program = tuple(fields.program or ())
     lookup_fields = fields if isinstance(fields, LookupFields) else LookupFields()
-    lookup_options = lookup_fields.coded, lookup_fields.behind, lookup_fields.counts, lookup_fields.hash
     value = fields.value if isinstance(fields, ReadFields) else None
     errors = tuple(map(json_path, fields.errors or ()))
     return RequestTemplate(
-        request_of(fields), fields.method, fields.body, program, fields.ok, *lookup_options, value, errors
+        ask=request_of(fields),
+        method=fields.method,
+        body=fields.body,
+        program=program,
+        ok=fields.ok,
+        coded=lookup_fields.coded,
+        behind=lookup_fields.behind,
+        counts=lookup_fields.counts,
+        hash=lookup_fields.hash,
+        value=value,
+        errors=errors,
     )

@@ -77,6 +77,7 @@ class _Frame:
         """Return the document path of the next value in this container; None if it is discarded."""
         if self.loc is None or self.dropped:
             return None
+        # ``into`` is the list or mapping being built, and ``key`` a mapping's current key.
         return (*self.loc, len(self.into) if isinstance(self.into, list) else self.key or "")
 
 
@@ -100,8 +101,10 @@ def read(text: str | bytes, file: str) -> Document:
 
 def of_data(data: Any, file: str) -> Document:
     """Copy plain data into a document, with synthetic positions that are unique and ordered."""
+    # The JSON round trip makes a deep copy, with NaN, infinity and overlong integers as text.
     document = Document(json.loads(json.dumps(data), parse_constant=str, parse_int=_parse_int))
     positions = (Position(file, 1, column) for column in itertools.count(1))
+    # A depth-first walk. Children are pushed in reverse, so that they are visited in order.
     pending: list[tuple[Loc, Any]] = [((), document.data)]
     while pending:
         loc, value = pending.pop()
@@ -115,7 +118,7 @@ def of_data(data: Any, file: str) -> Document:
         elif isinstance(value, list):
             pending.extend(((*loc, i), value[i]) for i in reversed(range(len(value))))
         elif not isinstance(value, str):
-            document.words[loc] = json.dumps(value)
+            document.words[loc] = json.dumps(value)  # stands in for the scalar's source text
     return document
 
 
@@ -142,6 +145,8 @@ def _decode(text: str | bytes, file: str, document: Document) -> str | None:
 
 
 class _Builder:
+    """Builds the document ``out`` from YAML parser events. ``stack`` has the open lists and mappings."""
+
     def __init__(self, text: str, file: str, document: Document) -> None:
         self.lines = _BREAK.split(text)
         self.comments = "#" in text
@@ -215,7 +220,7 @@ class _Builder:
             raise _Stop
         if self._awaits_key():
             self.problem(position, "a key must be plain text, not a list or a mapping")
-            self.stack.append(_Frame(container, None, is_key=True))
+            self.stack.append(_Frame(container, loc=None, is_key=True))
             return
         loc = self.stack[-1].next_loc() if self.stack else ()
         self._store(container, loc, position)
@@ -228,7 +233,8 @@ class _Builder:
             self._on_key(self.stack[-1], event.value, position)
             return
         # A quoted or block scalar is always a string.
-        if not event.implicit[0]:
+        is_plain = event.implicit[0]
+        if not is_plain:
             self._add_value(event.value, event)
             return
         value = self._resolve_scalar(event.value, position)
@@ -237,7 +243,7 @@ class _Builder:
             return
         if not isinstance(value, str):
             self.out.words[loc] = event.value
-        if self.comments:
+        if self.comments:  # the file has a '#', which may have cut this scalar short
             end: Any = event.end_mark
             rest = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
             if re.match(r"[ \t]+#", rest):
@@ -252,7 +258,7 @@ class _Builder:
         if text == "<<":
             self.problem(position, "merge keys (<<) are not supported: write the values out")
             frame.dropped = True
-        elif text in frame.into:
+        elif text in frame.into:  # the mapping being built already has this key
             first = self.out.keys[loc]
             self.problem(position, f"'{text}' is given twice, first on line {first.line}")
             frame.dropped = True
@@ -336,6 +342,7 @@ def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Probl
     elif "${" in line:
         message = "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
     else:
+        # Search the lines from the start of the broken construct to the error for a likely cause.
         context_mark = getattr(error, "context_mark", None)
         first_line = context_mark.line if context_mark else mark.line
         context_lines = lines[first_line : mark.line + 1]

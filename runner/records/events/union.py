@@ -9,7 +9,9 @@ from runner.records.events import evidence, nodes, observations, run, workloads
 def kinds(*declarations: Any) -> tuple[str, ...]:
     """Return the ``event`` values of event classes, or of unions of them. Other types have none."""
     classes = (
-        event_class for declaration in declarations for event_class in get_args(declaration) or [declaration]
+        event_class
+        for declaration in declarations
+        for event_class in get_args(declaration) or [declaration]  # a union's members, or the class itself
     )
     fields = (getattr(event_class, "__annotations__", {}).get("event") for event_class in classes)
     # The field is ``NotRequired[Literal["kind"]]``, so it is unwrapped twice.

@@ -33,7 +33,10 @@ OWN_LIMITS = ("too large", "status 429")
 
 
 def upgrade(events: Iterable[_Record]) -> Iterator[Any]:
-    """Yield a journal's events in the current format. A damaged event is left for the judge to report."""
+    """Yield a journal's events in the current format. A damaged event is left for the judge to report.
+
+    A journal is already current if its ``run`` header has a ``revision``.
+    """
     scans, is_current = ScanTimes(), False
     for event in events:
         changes = None
@@ -47,31 +50,39 @@ def upgrade(events: Iterable[_Record]) -> Iterator[Any]:
 def _changes(event: _Record, scans: ScanTimes) -> _Record:
     """Return the fields to add or overwrite to bring an earlier version's event to the current format."""
     kind = event["event"]
-    if kind == "sweep":
+    if kind == "sweep":  # a reachability scan
         return {"at": scans.record(event)}
     if kind == "sample":
         scan_time, nodes = scans.record(event), event.get("nodes") or {}
+        # An entry has ``why``, the reason, if polling the node failed.
         failed_entries = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
-        scan_field = {} if scan_time == event.get("swept", event["t"]) else {"swept": scan_time}
-        return {**scan_field, "nodes": {**nodes, **failed_entries}} if failed_entries else scan_field
-    if kind == "load":
+        changes: dict[str, Any] = {}
+        if scan_time != event.get("swept", event["t"]):  # ``swept`` is the time of the reachability scan
+            changes["swept"] = scan_time
+        if failed_entries:
+            changes["nodes"] = {**nodes, **failed_entries}
+        return changes
+    if kind == "load":  # the outcomes of a workload's requests
         return {"nodes": {node: _outcomes(outcomes) for node, outcomes in event["nodes"].items()}}
     if kind == "problem" and "node" in event and "command" not in event:
+        # Infer from the message whether a stop or a start command failed.
         return {"command": command} if (command := _first_matching_key(_COMMANDS, event["text"])) else {}
     return {"cause": end_cause(event)} if kind == "end" and event["why"] == "error" else {}
 
 
 def end_cause(end: _Record) -> str:
     """Return the ``cause`` of an ``end`` event. For an earlier version, infer it from the error message."""
-    return str(
-        end.get(
-            "cause", _first_matching_key(_END_CAUSES, str(end.get("detail"))) if end["why"] == "error" else ""
-        )
-    )
+    inferred_cause = _first_matching_key(_END_CAUSES, str(end.get("detail"))) if end["why"] == "error" else ""
+    return str(end.get("cause", inferred_cause))
 
 
 def _entry(entry: _Record) -> _Record:
-    """Upgrade a sample's entry for a node that gave no usable response."""
+    """Upgrade a sample's entry for a node that gave no usable response.
+
+    ``why`` is the recorded reason. If one of Seatrial's own limits caused the failure, it becomes unknown
+    whether the node responds (``answers``). Otherwise, the reason determines the kind of ``response``: error
+    or invalid.
+    """
     if entry["why"] in OWN_LIMITS:
         return {**entry, "answers": None}
     response = _first_matching_key(_RESPONSES, str(entry["why"]))
@@ -84,20 +95,20 @@ def _outcomes(outcomes: _Record) -> _Record:
     ``causes`` is inferred from the wording of each failure's reason. An entry that already has it is
     unchanged.
     """
+    if "causes" in outcomes:
+        return outcomes
     ranges_by_cause: dict[str, list[str]] = {}
-    for outcome in () if "causes" in outcomes else ("refused", "unknown"):
+    for outcome in ("refused", "unknown"):
+        # Each outcome maps a reason to its request numbers, such as ``0-40,42``.
         for reason, ranges in (outcomes.get(outcome) or {}).items():
             cause = _first_matching_key(_REQUEST_CAUSES, reason)
+            # An error response is recorded as a cause only if it left the outcome unknown.
             if cause == "client_failed" or (cause and outcome == "unknown"):
                 ranges_by_cause.setdefault(cause, []).append(ranges)
-    return (
-        {
-            **outcomes,
-            "causes": {cause: ",".join(cause_ranges) for cause, cause_ranges in ranges_by_cause.items()},
-        }
-        if ranges_by_cause
-        else outcomes
-    )
+    if not ranges_by_cause:
+        return outcomes
+    causes = {cause: ",".join(cause_ranges) for cause, cause_ranges in ranges_by_cause.items()}
+    return {**outcomes, "causes": causes}
 
 
 def _first_matching_key(patterns: Mapping[str, str], text: str) -> str:
@@ -115,7 +126,11 @@ class ScanTimes:
         self._known: list[tuple[float, Any]] = []
 
     def record(self, event: _Record) -> float:
-        """Return the scan time of a ``sweep`` or ``sample`` event, in run-clock seconds."""
+        """Return when the reachability in a ``sweep`` or ``sample`` event was observed, on the run's clock.
+
+        Times within ``SAME_S`` belong to the same scan. A result from heartbeats is dated ``BEATS_S``, its
+        maximum age, before the event.
+        """
         t = float(event["t"])
         scan_time = float(event["at"] if event["event"] == "sweep" else event.get("swept", t))
         if reach := event.get("reach"):
@@ -125,5 +140,5 @@ class ScanTimes:
                 for known_time, known_reach in self._known
             ):
                 scan_time = t - BEATS_S
-            self._known = [*self._known[-7:], (scan_time, reach)]
+            self._known = [*self._known[-7:], (scan_time, reach)]  # remember the last eight results
         return scan_time

@@ -32,7 +32,10 @@ def upgrade(
     ``conditions`` names an expectation's conditions, and ``prefixes`` has the key prefix of each workload.
     """
     rows = [dict(row) for row in verdict.get("expectations", ())]
-    for row in (row for row in rows if "causes" not in row):
+    for row in rows:
+        if "causes" in row:  # already in the current format
+            continue
+        # An old reason begins with the time of the violation: "at 12.5 s: …".
         if match := re.match(_TIME, reason := str(row.get("reason", ""))):
             row["failed_s"] = float(match[1])
         if row["verdict"] == "violated":
@@ -41,7 +44,12 @@ def upgrade(
 
 
 def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str]) -> list[Cause]:
-    """Infer the typed causes of a violation from the text of its reason, in order of mention."""
+    """Infer the typed causes of a violation from the text of its reason, in order of mention.
+
+    ``conditions`` are the expectation's conditions, and ``prefixes`` has each workload's key prefix. Each
+    condition becomes a fork, an unresponsive node, or one cause for each workload whose key the reason
+    quotes. If none applies, it stays unchanged.
+    """
     causes = []
     key_matches = {name: re.search(rf"{re.escape(prefix)}\w*", reason) for name, prefix in prefixes.items()}
     for cause in sorted(conditions, key=lambda condition: _position(condition, reason)):
@@ -50,9 +58,10 @@ def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str
         elif re.search(_UNRESPONSIVE, reason):
             causes.append(replace(cause, kind="unresponsive"))
         else:
-            causes += [
+            workload_causes = [
                 replace(cause, workload=name, key=key[0]) for name, key in key_matches.items() if key
-            ] or [cause]
+            ]
+            causes += workload_causes or [cause]
     return causes
 
 
@@ -66,7 +75,11 @@ def has_only_fault_gaps(gaps: Sequence[str], reasons: Sequence[str], unverified:
 
 
 def symptom(reason: str, nodes: Collection[str]) -> str:
-    """Reduce the reason of a violation without ``causes`` to words that identify it in any trial."""
+    """Reduce the reason of a violation without ``causes`` to words that identify it in any trial.
+
+    Only the reason's first clause is used. Node names, numbers and differences between singular and plural
+    are removed, because they vary between trials.
+    """
     words = re.findall(r"[\w-]+", reason.partition("; ")[0])
     significant = (
         word for word in words if word not in nodes and word not in _PLURALS and not re.search(r"\d", word)
@@ -75,7 +88,10 @@ def symptom(reason: str, nodes: Collection[str]) -> str:
 
 
 def _position(condition: Cause, reason: str) -> int:
-    """Return where a reason first mentions a condition."""
+    """Return the offset at which a reason first mentions a condition; the reason's length if it never does.
+
+    A mention is the condition's fact, or a word that is typical of its predicate's messages.
+    """
     alternatives = "|".join(
         filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition)))
     )
