@@ -77,9 +77,10 @@ class Mirror:
         if len(response) != _RESPONSE.size:
             raise Refusal("the clock measurement process has died")
         at_ns, offset_ns, window_ns, disagreement_ns = _RESPONSE.unpack(response)
-        if abs(disagreement_ns) > SECOND // 50:
+        if abs(disagreement_ns) > SECOND // 50:  # 20 ms
             raise Refusal(f"gettimeofday differs from clock_gettime by {disagreement_ns} ns")
-        return Reading(at_ns, offset_ns, window_ns // 2 + 1)
+        # The skewed clock was read within a window whose middle is ``at_ns``, so the error is half of it.
+        return Reading(at_ns, offset_ns, error_ns=window_ns // 2 + 1)
 
     def end(self) -> None:
         """Stop and reap the helper process that measures clock offsets."""
@@ -122,14 +123,15 @@ def _serve_mirror(requests: socket.socket) -> None:
         if len(image) != len(own_image):
             break
         os.pwrite(memory_fd, image, base)
-        best = (1 << 62, 0, 0)  # (window, real time, offset), in ns
-        for _ in range(ROUNDS):
+        best_window_ns, real_time_ns, offset_ns = 1 << 62, 0, 0
+        for _ in range(ROUNDS):  # clock 0 is CLOCK_REALTIME
             syscall(gettime_function.call, 0, before_pointer)
             vdso_clock_gettime(0, skewed_address)
             syscall(gettime_function.call, 0, after_pointer)
             start, stop = before.total(), after.total()
-            if 0 <= stop - start < best[0]:
-                best = (stop - start, (start + stop) // 2, skewed.total() - (start + stop) // 2)
+            if 0 <= stop - start < best_window_ns:
+                best_window_ns, real_time_ns = stop - start, (start + stop) // 2
+                offset_ns = skewed.total() - real_time_ns
         # Compare gettimeofday, whose second field is in microseconds, with clock_gettime.
         disagreement_ns = 1 << 62
         for _ in range(3):  # repeat, because a strobe may flip between the two calls
@@ -139,7 +141,7 @@ def _serve_mirror(requests: socket.socket) -> None:
                 disagreement_ns, int(skewed.s) * SECOND + int(skewed.ns) * 1000 - before.total(), key=abs
             )
         os.pwrite(memory_fd, own_image, base)
-        requests.send(_RESPONSE.pack(best[1], best[2], best[0], disagreement_ns))
+        requests.send(_RESPONSE.pack(real_time_ns, offset_ns, best_window_ns, disagreement_ns))
 
 
 def uses_vdso(pid: int) -> bool:
@@ -173,13 +175,15 @@ def _program_files(pid: int) -> list[str]:
     return [*libc_paths, f"/proc/{pid}/exe", *(path for path in paths if path not in libc_paths)]
 
 
-_has_symbol_by_file: dict[
-    tuple[int, int, int, int], bool
-] = {}  # cache by file identity; a run has few programs
+# A cache by file identity. A run has few programs.
+_has_symbol_by_file: dict[tuple[int, int, int, int], bool] = {}
 
 
 def _contains_vdso_symbol(path: str) -> bool:
-    """Return whether a file contains the name of the vDSO's clock_gettime. Raises OSError."""
+    """Return whether a file contains the name of the vDSO's clock_gettime. Raises OSError.
+
+    A file that is empty or too large to search counts as not containing it.
+    """
     status = os.stat(path)
     key = (status.st_dev, status.st_ino, status.st_mtime_ns, status.st_size)
     if key not in _has_symbol_by_file:

@@ -203,6 +203,7 @@ class StoppedThreads:
     def paused(self, tid: int) -> bool:
         """Return whether a held thread is in a group-stop, and so stays stopped when released."""
         status = self._held_stops[tid]
+        # The upper bits hold the ptrace event. PTRACE_INTERRUPT causes the same event, but with SIGTRAP.
         return status >> 16 == EVENT_STOP and os.WSTOPSIG(status) != signal.SIGTRAP
 
     def move(self, tid: int, ip: int) -> None:
@@ -212,7 +213,7 @@ class StoppedThreads:
         set_register_set(tid, _NT_PRSTATUS, thread_registers)
 
     def _interrupt(self, tid: int) -> None:
-        """Request a ptrace stop of the thread, or record that it has exited."""
+        """Request a ptrace stop of the thread. If it is gone, collect its wait status or mark it finished."""
         try:
             ptrace(INTERRUPT, tid)
         except OSError as e:
@@ -227,6 +228,7 @@ class StoppedThreads:
         tries = 0
         while tid not in self._finished and not self._collect(tid):
             tries += 1
+            # Spin at first, then sleep between tries. Now and then, check whether the thread can stop at all.
             if tries > 20:
                 time.sleep(0.0002)
             if tries % 25 == 0 and self._never_stops(tid):

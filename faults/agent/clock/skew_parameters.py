@@ -54,7 +54,7 @@ class Line:
 
     def correction(self, elapsed: int) -> int:
         """Return the ns added by drift and strobe, ``elapsed`` (signed) ns after ``ref_ns``."""
-        added_ns = (elapsed * self.rate_q32) >> 32
+        added_ns = (elapsed * self.rate_q32) >> 32  # the drift rate is in units of 2^-32
         # The strobe applies in odd half periods.
         if self.strobe_half_ns and (abs(elapsed) // self.strobe_half_ns) & 1:
             added_ns += self.strobe_ns

@@ -125,10 +125,9 @@ class TracedNode:
             self._patch_stopped(pid)
 
     def _patch_stopped(self, pid: int) -> None:
-        """Patch, or restore, a process that is stopped after an exec or fork.
+        """Patch a process whose only thread is stopped (``still``) after an exec or fork.
 
-        It is restored if the node has no active skew (``self.line``). ``still`` says that its only thread is
-        stopped.
+        If the node has no active skew (``self.line``), remove any patch that the process inherited instead.
         """
         with contextlib.suppress(ProcessGone, Refusal):  # a refusal is kept in ``refused``
             if self.line is None:
@@ -223,6 +222,7 @@ class TracedNode:
         No thread may be executing the overwritten bytes or return to them from a signal handler. Stopped
         threads are moved to the trampoline if possible.
         """
+        # Address within the overwritten bytes → offset of its relocated instruction, or None if it has none.
         relocated_offsets = {
             target.base + old_offset: new_offset for old_offset, new_offset in patch_plan().inside.items()
         }
@@ -261,14 +261,14 @@ class TracedNode:
                 positions = stopped.positions()
                 if attempt == 0:
                     target.remove_jumps()
-                # A thread of a paused process cannot leave the injected code by itself, so single-step it.
                 for tid, position in positions.items():
-                    if tid not in seen_outside and (
-                        not is_in_blob(position)
-                        or (
-                            stopped.is_held(tid) and stopped.paused(tid) and stopped.step_out(tid, is_in_blob)
-                        )
-                    ):
+                    if tid in seen_outside:
+                        continue
+                    is_outside = not is_in_blob(position)
+                    # A thread of a paused process cannot leave the injected code by itself: single-step it.
+                    if not is_outside and stopped.is_held(tid) and stopped.paused(tid):
+                        is_outside = stopped.step_out(tid, is_in_blob)
+                    if is_outside:
                         seen_outside.add(tid)
                 if seen_outside >= positions.keys():
                     target.wipe()

@@ -77,7 +77,10 @@ class TracerService:
         return {**self._set(node, node_state, line), "put_back": unpatched_pids}
 
     def _set(self, node: str, node_state: ClockedNode, skew: Line | None) -> dict[str, Any]:
-        """Update the processes that are already traced, then attach to new ones until no more appear."""
+        """Apply a clock skew to a node and return the reply for the client. None restores its clocks.
+
+        Processes that are already traced are updated first. New ones are then attached until no more appear.
+        """
         if skew is None:
             return self._release(node_state)
         if node_state.inode == self._own_namespace and node_state.pids is None:
@@ -89,6 +92,7 @@ class TracerService:
             partial(_for_each_pid, traced_node.processes, partial(traced_node.update, line=skew))
         )
         for attempt in range(_ROUNDS):
+            # The first round may reuse a recent scan of /proc, so only a later one can end the search.
             processes = self._processes(node_state, lately=attempt == 0)
             new_pids = [
                 candidate
@@ -110,9 +114,8 @@ class TracerService:
         node_state = self._nodes.setdefault(node, ClockedNode())
         namespace_inode = _namespace(pid)
         # Learn the node's network namespace from the process, unless it is the tracer's own namespace.
-        node_state.inode = node_state.inode or (
-            namespace_inode if namespace_inode != self._own_namespace else 0
-        )
+        if not node_state.inode:
+            node_state.inode = namespace_inode if namespace_inode != self._own_namespace else 0
         traced_node, tracer = self._traced_node(node_state, line)
         problems = tracer.call(partial(_for_each_pid, [pid], traced_node.attach))
         if pid not in traced_node.processes and not problems:
@@ -146,7 +149,7 @@ class TracerService:
     # -- ptrace stops
 
     def pump(self) -> None:
-        """Handle all pending ptrace stops."""
+        """Pass each pending ptrace stop or exit to its node's ``follower``, in the node's tracer thread."""
         while True:
             try:
                 tid, status = os.waitpid(-1, WALL | os.WNOHANG)
@@ -159,10 +162,14 @@ class TracerService:
                 node.tracer.call(partial(node.follower.handle_status, tid, status))
 
     def _owner(self, tid: int) -> ClockedNode | None:
-        """Return the node whose tracer thread traces ``tid``, or None."""
+        """Return the node whose tracer thread traces ``tid``, or None.
+
+        A node's ``follower`` holds the threads that it is known to trace.
+        """
         for node in self._nodes.values():
             if node.follower and node.follower.traces(tid):
                 return node
+        # A thread that was attached automatically is not registered yet, so ask the kernel who traces it.
         tracer_tid = status_field(tid, "TracerPid")
         return next(
             (
@@ -252,7 +259,7 @@ class TracerService:
                 retries, total_retries = retries - 1, total_retries - 1
                 time.sleep(_RETRY_DELAY_S)
                 self.pump()
-                # The scan cannot recognise an observer's command while it is being executed.
+                # Drop an observer's command, which may have been unrecognisable during its exec.
                 row = None if _is_auxiliary(pid) else self._measure(pid, skew)
             if row:
                 rows.append(row)
@@ -285,7 +292,11 @@ class TracerService:
         return row
 
     def _release(self, node_state: ClockedNode) -> dict[str, Any]:
-        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs."""
+        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs.
+
+        Restoring is repeated because a patched process may fork meanwhile. ``follower`` holds the node's
+        traced processes, and ``tracer`` is the thread that makes their ptrace calls.
+        """
         handled_pids: set[int] = set()
         problems: dict[int, str] = {}
         for _ in range(_ROUNDS):
@@ -320,12 +331,11 @@ class TracerService:
 
     def _patched_pids(self, node_state: ClockedNode) -> Iterator[int]:
         """Yield the pids of the node's processes whose vDSO is patched."""
-        if not self.able:
+        if not self.able:  # this host does not support clock skew
             return
-        for pid in {
-            *self._processes(node_state),
-            *(node_state.follower.processes if node_state.follower else ()),
-        }:
+        member_pids = self._processes(node_state)
+        traced_node = node_state.follower
+        for pid in {*member_pids, *(traced_node.processes if traced_node else ())}:
             with contextlib.suppress(ProcessGone, Refusal), Target(pid) as target:
                 if target.patched():
                     yield pid
@@ -348,12 +358,14 @@ def _for_each_pid(pids: Iterable[int], action: Callable[[int], None]) -> dict[in
 
 def _process_message(pid: int, text: str) -> str:
     """Prefix a message with the process's pid and name. Pid 0 stands for the node as a whole."""
-    name = status_field(pid, "Name") if pid else ""
-    return f"process {pid} ({name}): {text}" if name else f"process {pid}: {text}" if pid else text
+    if not pid:
+        return text
+    name = status_field(pid, "Name")
+    return f"process {pid} ({name}): {text}" if name else f"process {pid}: {text}"
 
 
 def _is_auxiliary(pid: int) -> bool:
-    """Return whether Seatrial started a process beside the node, such as an observer's command."""
+    """Return whether a process's environment marks it as Seatrial's helper, such as an observer's command."""
     try:
         with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
             return AUXILIARY in file.read(1 << 16)

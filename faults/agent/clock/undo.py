@@ -94,6 +94,7 @@ def _patched_processes(inode: int) -> dict[int, int]:
                 continue
             with Target(int(name)) as target:
                 if target.patched():
+                    # TracerPid names the tracing thread, and that thread's Tgid is the tracer's pid.
                     tracer = int(status_field(int(name), "TracerPid"))
                     tracers[int(name)] = int(status_field(tracer, "Tgid") or 0) if tracer else 0
     return tracers

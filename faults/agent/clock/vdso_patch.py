@@ -66,6 +66,7 @@ def patch_plan() -> PatchPlan:
             raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
         stub, trampoline = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
         entry, size = parsed_vdso.functions[function.name]
+        # Build the hook: a jump from the function's entry to the stub, and a trampoline to the original code.
         hook = architecture.enter(
             image, HookLayout(entry, size, blob_offset + stub, blob_offset + trampoline, function.call)
         )
@@ -209,7 +210,8 @@ class Target:
 
         Every blob version stores these at the same offsets.
         """
-        blob_offset, saved_start = patch_plan().cave, patch_plan().cave + patch_plan().symbols["saved"]
+        blob_offset = patch_plan().cave
+        saved_start = blob_offset + patch_plan().symbols["saved"]
         length = struct.unpack_from("<I", image, blob_offset + 12)[0]  # at byte 12 of the blob
         saved = image[saved_start : saved_start + len(patch_plan().patches) * _SAVED.size]
         saved_words = [(offset, word) for offset, _, word in _SAVED.iter_unpack(saved)]
@@ -242,7 +244,7 @@ class Target:
         return self.image() == patch_plan().image
 
     def line(self) -> Line:
-        """Read the active skew parameters. Valid only if ``patched`` is true."""
+        """Read the active clock skew parameters from the injected code. Valid only if the vDSO is patched."""
         return Line.unpack(self._read_block(self._active_block_index()))
 
     def _active_block_index(self) -> int:
@@ -257,6 +259,7 @@ class Target:
 
     def write_blob(self, line: Line) -> None:
         """Inject the clock skew code with the parameters ``line``, without redirecting any function yet."""
+        # The parameters go into the first slot of the code's ring. ``cave`` is the code's offset in the vDSO.
         blob = bytearray(patch_plan().blob)
         ring = patch_plan().symbols["ring"]
         blob[ring : ring + BLOCK.size] = line.pack(_tai_ahead())
@@ -280,7 +283,8 @@ class Target:
 
     def remove_jumps(self) -> None:
         """Restore the function entries. The injected code stays for threads that are still executing it."""
-        for offset, original_word in self._header(self.image())[1]:
+        _, saved_words = self._header(self.image())
+        for offset, original_word in saved_words:
             self.write(offset, original_word)
 
     def wipe(self) -> None:

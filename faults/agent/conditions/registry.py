@@ -32,7 +32,7 @@ def make_reconcilers(host: Host) -> list[Reconciler]:
 
 
 def _with_current_methods(reconciler: Reconciler) -> Reconciler:
-    """Let a reconciler with the released method names ``look`` and ``can`` provide the current ones."""
+    """Alias the older method names ``look`` and ``can``, which released reconcilers use, to the new names."""
     for released, current in (("look", "find_drift"), ("can", "capabilities")):
         if callable(method := getattr(reconciler, released, None)):
             setattr(reconciler, current, method)

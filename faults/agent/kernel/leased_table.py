@@ -35,6 +35,11 @@ class LeasedTable:
         rules: str,
         kept: str,
     ) -> None:
+        """Connect to nftables in the network namespace of ``node``, whose location is ``place``.
+
+        ``name`` is the table and ``note`` its ownership comment. In messages, ``rules`` describes its rules
+        and ``kept`` what its lease keeps active.
+        """
         self.inode = place.inode
         self.where = f"the network namespace of {node}"
         self.damaged: str | None = None
@@ -48,7 +53,9 @@ class LeasedTable:
     def foreign_owner(self) -> str | None:
         """Return the owner of a conflicting table with the same name, or None if there is none."""
         owner = self.nft.table_comment(self._name, family=FAMILY)
-        return None if owner in (None, self._owner_comment) else owner or "unknown owner"
+        if owner in (None, self._owner_comment):  # there is no such table, or it is this owner's
+            return None
+        return owner or "unknown owner"
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""
@@ -65,13 +72,13 @@ class LeasedTable:
     def replace(self, batch: bytes) -> None:
         """Commit a prepared update of the sets. Raises FileNotFoundError if the table is gone."""
         self.nft.commit_prepared(batch)
-        self._generation += 1
+        self._generation += 1  # so that this commit is not taken for an external change
 
     def renew(self, seconds: float) -> None:
         """Renew the lease for ``seconds``. Raises FileNotFoundError if the table is gone."""
         flush = nft.flush(self._name, _ALIVE[0], family=FAMILY)
         self.nft.commit([flush, *self._lease_commands(seconds)])
-        self._generation += 1
+        self._generation += 1  # so that this commit is not taken for an external change
 
     def _lease_commands(self, seconds: float) -> list[bytes]:
         """Build the commands that fill the ``alive`` set with elements that expire after ``seconds``."""

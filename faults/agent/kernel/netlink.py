@@ -108,7 +108,7 @@ class Netlink:
         problem: OSError | None = None
         while count:
             for kind, _, _, body in split(self.socket.recv(1 << 16)):
-                if kind == NLMSG_ERROR:
+                if kind == NLMSG_ERROR:  # an ACK is an error message whose code is 0
                     count -= 1
                     problem = problem or error_of(body)
         if problem:
@@ -151,10 +151,10 @@ class Netlink:
 def split(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """Yield the messages in a received buffer as (type, flags, sequence, body)."""
     offset = 0
-    while offset + 16 <= len(data):
+    while offset + 16 <= len(data):  # a header has 16 bytes
         size, kind, flags, sequence = struct.unpack_from("=IHHI", data, offset)
         yield kind, flags, sequence, data[offset + 16 : offset + size]
-        offset += (size + 3) & ~3
+        offset += (size + 3) & ~3  # messages are aligned to 4 bytes
 
 
 def error_of(body: bytes) -> OSError | None:
@@ -185,6 +185,7 @@ def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespa
         + attr(_IFLA_NET_NS_FD, u32(peer_namespace))
         + queues
     )
+    # IFLA_LINKINFO has IFLA_INFO_KIND (1) and IFLA_INFO_DATA (2), which holds VETH_INFO_PEER (1).
     body = (
         _link_header(flags=IFF_UP, change=IFF_UP)
         + attr(_IFLA_IFNAME, text(name))
@@ -239,7 +240,8 @@ def _traffic_header(link: int, handle: int, parent: int) -> bytes:
 
 
 def add_qdisc(link: int, kind: str, options: bytes, *, parent: int = TC_ROOT, handle: int = 0) -> bytes:
-    """Add a qdisc to a link. The request fails with EEXIST if the parent already has a qdisc."""
+    """Build a request that adds a qdisc to interface ``link``. It fails if the parent already has one."""
+    # The attributes are TCA_KIND (1) and TCA_OPTIONS (2).
     body = _traffic_header(link, handle, parent) + attr(1, text(kind)) + attr(2, options)
     return message(RTM_NEWQDISC, NEW, body)
 
@@ -250,7 +252,8 @@ def delete_qdisc(link: int, *, parent: int = TC_ROOT, handle: int = 0) -> bytes:
 
 
 def traffic_class(link: int, number: int, parent: int, kind: str, options: bytes) -> bytes:
-    """Create a class of a queueing discipline of this kind."""
+    """Build a request that adds a class with handle ``number`` to a ``kind`` qdisc of interface ``link``."""
+    # The attributes are TCA_KIND (1) and TCA_OPTIONS (2).
     body = _traffic_header(link, number, parent) + attr(1, text(kind)) + attr(2, options)
     return message(RTM_NEWTCLASS, NEW, body)
 
@@ -271,7 +274,7 @@ class Qdisc(NamedTuple):
 
 
 def list_qdiscs(socket_: Netlink, link: int = 0) -> list[Qdisc]:
-    """List the qdiscs of the socket's namespace, or of one link."""
+    """List the qdiscs of the interface with index ``link``, or of the socket's whole namespace if it is 0."""
     qdiscs = []
     for body in socket_.ask(RTM_GETQDISC, DUMP, _traffic_header(0, 0, 0)):
         index, handle, parent = struct.unpack_from("=iII", body, 4)

@@ -129,6 +129,7 @@ def new_set(
 
 def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -> bytes:
     """Build the command that appends a rule to a chain of the table ``of``."""
+    # NFTA_RULE_: TABLE (1), CHAIN (2), EXPRESSIONS (4).
     body = attr(1, text(of)) + attr(2, text(chain)) + nest(4, *expressions)
     return _command(_NEWRULE, CREATE | 0x800, body, family)  # 0x800 is NLM_F_APPEND
 
@@ -243,11 +244,13 @@ def count_in_set(name: str, number: int, register: int, timeout_ms: int) -> byte
 
 def verdict(code: int) -> bytes:
     """Encode the expression that ends a rule with a verdict: ACCEPT or DROP."""
+    # NFTA_IMMEDIATE_: DREG (1) and DATA (2), which holds a verdict (2) with its code (1).
     return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, attr(1, _be32(code)))))
 
 
 def go_to(chain: str) -> bytes:
     """Encode the expression that continues in another chain without returning (``goto``)."""
+    # NFTA_IMMEDIATE_: DREG (1) and DATA (2), which holds a verdict (2) with its code (1) and chain (2).
     goto_verdict = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
     return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, goto_verdict)))
 
@@ -259,14 +262,12 @@ def queue(number: int, *, native: bool) -> bytes:
     """
     # Both forms give the queue's number, a count of one queue, and the bypass flag.
     if native:
+        settings = ((1, number), (2, 1), (3, 1))  # NFTA_QUEUE_: NUM (1), TOTAL (2), FLAGS (3)
         return _expression(
-            "queue",
-            *(
-                attr(attribute, struct.pack(">H", value))
-                for attribute, value in ((1, number), (2, 1), (3, 1))
-            ),
+            "queue", *(attr(attribute, struct.pack(">H", value)) for attribute, value in settings)
         )
     target_info = struct.pack("=HHHxx", number, 1, 1)
+    # NFTA_TARGET_: NAME (1), REV (2, here revision 3), INFO (3).
     return _expression("target", attr(1, text("NFQUEUE")), attr(2, _be32(3)), attr(3, target_info))
 
 
@@ -287,6 +288,8 @@ def elements(
 
     ``of`` is the table, ``name`` the set, and ``what`` the keys or the key-value pairs.
     """
+    # An element has a key (1), a value (2) in a map, and a timeout (4). A message has the table (1), the set
+    # (2) and a list of elements (3).
     items: list[bytes] = []
     timeout_attr = attr(4, _be64(timeout_ms)) if timeout_ms else b""
     if isinstance(what, Mapping):
@@ -366,13 +369,14 @@ class Nft(Netlink):
 
     def rules(self, of: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
         """Dump the rules of the table ``of`` as raw bytes, for comparison with an earlier dump."""
+        # Each reply starts with a 4-byte netfilter header, which is left out.
         body = _nfgenmsg(family) + attr(1, text(of))
         return [
             reply[4:] for reply in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _table_of_rule(reply) == of
         ]
 
     def dump_set(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
-        """Return the raw messages that list a set's elements. Raises FileNotFoundError."""
+        """Return the raw messages that list a set of the table ``of``. Raises FileNotFoundError."""
         return self.ask(
             _SUBSYSTEM | _GETSETELEM, DUMP, _nfgenmsg(family) + attr(1, text(of)) + attr(2, text(name))
         )
@@ -391,6 +395,7 @@ class Nft(Netlink):
 
 def _table_of_rule(reply: bytes) -> str:
     """Return the name of the table that a dumped rule belongs to."""
+    # Attribute 1, after the 4-byte netfilter header, is NFTA_RULE_TABLE.
     return attributes(reply[4:]).get(1, b"").rstrip(b"\0").decode()
 
 

@@ -65,10 +65,10 @@ class Call(NamedTuple):
 
     def reply(self, error: int = 0) -> bool:
         """Execute the call, or fail it with an errno. Return whether the caller was still waiting."""
+        # struct seccomp_notif_resp: the call's ID, a return value, the negated errno, and flags.
+        flags = 0 if error else _CONTINUE
         try:
-            fcntl.ioctl(
-                self.listener, _SEND, struct.pack("=QqiI", self.id, 0, -error, 0 if error else _CONTINUE)
-            )
+            fcntl.ioctl(self.listener, _SEND, struct.pack("=QqiI", self.id, 0, -error, flags))
         except OSError:
             return False
         return True
@@ -83,13 +83,11 @@ class Call(NamedTuple):
                 return self._mapped_files(first, first + second)  # address and length
             if self.name in SYNC_CALLS:
                 return [self._path_of_fd(first)]
-            if self.name in ("open", "openat"):
-                return [
-                    self._read_path(_AT_FDCWD, first)
-                    if self.name == "open"
-                    else self._read_path(first, second)
-                ]
-            if self.name == "rename":
+            if self.name == "open":  # (path)
+                return [self._read_path(_AT_FDCWD, first)]
+            if self.name == "openat":  # (directory, path)
+                return [self._read_path(first, second)]
+            if self.name == "rename":  # (old path, new path)
                 return [self._read_path(_AT_FDCWD, second), self._read_path(_AT_FDCWD, first)]
             # renameat(old directory, old path, new directory, new path)
             return [self._read_path(third, fourth), self._read_path(first, second)]
@@ -124,7 +122,8 @@ def unsupported_reason() -> str:
     """Return why system calls cannot be intercepted on this host, or an empty string."""
     if _MACHINE not in _ABIS:
         return f"{_MACHINE} is not supported"
-    if [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [5, 9]:
+    kernel_version = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]]
+    if kernel_version < [5, 9]:
         return "the kernel is too old"
     return "" if os.path.exists("/proc/sys/kernel/seccomp") else "the kernel has no seccomp filters"
 
@@ -136,8 +135,10 @@ def _build_filter(abi: _Abi) -> list[tuple[int, int, int, int]]:
     which has the call's number at offset 0, the architecture at 4, and the arguments from 16.
     """
     allow, notify = (_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _NOTIFY)
+    # Allow the calls of other architectures, then load the call's number.
     program = [(_LOAD, 0, 0, 4), (_JUMP_IF_EQUAL, 1, 0, abi.audit), allow, (_LOAD, 0, 0, 0)]
     for number, name in abi.calls.items():
+        # Notify the agent of this call. Some calls count only if an argument has a certain flag.
         decision = [notify]
         if name in _REQUIRED_FLAGS:
             argument, mask = _REQUIRED_FLAGS[name]
@@ -147,7 +148,10 @@ def _build_filter(abi: _Abi) -> list[tuple[int, int, int, int]]:
 
 
 def install() -> int:
-    """Filter this process and its future descendants; return the listener. Raises OSError."""
+    """Install the seccomp filter in this process and its future descendants. Raises OSError.
+
+    Returns the descriptor on which the intercepted calls arrive.
+    """
     abi = _ABIS[_MACHINE]
     program = _build_filter(abi)
     bytecode = ctypes.create_string_buffer(

@@ -114,7 +114,7 @@ def net_namespace() -> int:
 
 def pidfd_open(pid: int) -> int:
     """Return a close-on-exec descriptor of a process, which becomes readable when the process exits."""
-    if hasattr(os, "pidfd_open"):
+    if hasattr(os, "pidfd_open"):  # some Python builds lack it
         return os.pidfd_open(pid)  # noqa: TID251
     if ctypes.c_int(pid).value != pid:  # ctypes would truncate it to the ID of another process
         raise OverflowError(f"process ID {pid} is out of range")

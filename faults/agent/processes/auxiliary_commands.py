@@ -54,7 +54,7 @@ class Command:
         finally:
             os.close(write_fd)
             os.close(null_fd)
-        self._excluded.sessions.add(child.pid)
+        self._excluded.sessions.add(child.pid)  # so that it is not taken for a node's process
         os.set_blocking(self._stdout_fd, False)
         self._loop.when_readable(self._stdout_fd, self._read)
         self._loop.when_readable(child.pidfd, lambda: self._on_exit(child))
@@ -118,7 +118,7 @@ def execute(
     Reply with the PID after exec, and emit ``exec-exit`` when the process exits.
     """
     child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
-    foreign.sessions.add(child.pid)
+    foreign.sessions.add(child.pid)  # so that it is not taken for a node's process
     exec_failed = False
 
     def reply_exec_result() -> None:
@@ -130,6 +130,7 @@ def execute(
         answer(None if error else {"pid": child.pid}, error)
 
     def on_exit() -> None:
+        # The exit may be noticed before the status pipe, which carries the result of exec, has been read.
         if child.status in unread_status_fds:
             unread_status_fds.clear()
             reply_exec_result()

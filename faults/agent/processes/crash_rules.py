@@ -56,7 +56,10 @@ class Exit(NamedTuple):
 
 
 def classify(ended: Exit) -> str:
-    """Return ``CRASH``, ``HELPER``, or ``UNCERTAIN`` if the process could have been either."""
+    """Classify the exit of a node's child process as a ``CRASH``, a ``HELPER`` ending, or ``UNCERTAIN``.
+
+    ``only_program`` means that no other process could be the node's program.
+    """
     long_lived = ended.lived_s >= SHORT_LIVED_S
     # Without an exit code, a failure cannot be confirmed.
     failure_kind = UNCERTAIN if ended.code is None else CRASH
@@ -68,10 +71,13 @@ def classify(ended: Exit) -> str:
     # It failed, and was evidently the node's program (``known``: by its command line).
     if ended.listened or ended.known or (ended.only_program and long_lived):
         return failure_kind
+    # The only candidate for the node's program failed soon after its start. ``repeated``: the previous
+    # failure had the same command line.
     if ended.only_program and ended.lived_s >= _STARTED_S:
         if ended.code in _FATAL:
             return CRASH
         return UNCERTAIN if ended.repeated else HELPER  # a crash loop looks like a retried init step
     # One of several programs that started together may be part of the node, if it ran long enough.
     min_lifetime_s = _COMPANION_S if ended.node_listens else SHORT_LIVED_S
-    return UNCERTAIN if ended.early and not ended.alone and ended.lived_s >= min_lifetime_s else HELPER
+    started_with_others = ended.early and not ended.alone
+    return UNCERTAIN if started_with_others and ended.lived_s >= min_lifetime_s else HELPER

@@ -76,11 +76,15 @@ class _Tree:
         return parent == ancestor.pid
 
     def describe(self, ended: _Process, code: int | None) -> Exit:
-        """Collect the facts about an exited process that ``classify`` needs."""
+        """Collect the facts that decide whether a process's exit was a crash.
+
+        ``known``: its command line is that of the node's program. ``early``: no running program started much
+        before it. ``alone``: every running program is its ancestor or descendant.
+        """
         running_programs = [other for other in self.processes.values() if other.is_program]
         return Exit(
             code,
-            now() - ended.born - ended.paused_s,
+            lived_s=now() - ended.born - ended.paused_s,
             listened=ended.listens,
             # A forked worker has its parent's command line.
             known=ended.command in self.commands
@@ -114,7 +118,11 @@ class CrashWatch:
         loop.after(_SCAN_S, self._tick)
 
     def coverage(self) -> dict[str, Any]:
-        """Return the watched nodes, and for how many seconds wrappers have run without their program."""
+        """Return the watched nodes, and those whose wrapper script is running without the node's program.
+
+        ``missing`` gives the seconds without the program, if that is longer than a start-up may take. Only
+        nodes whose program is known (``commands``) or expected (``needs_program``) can be missing it.
+        """
         # ``program_seen`` is the last time at which the node's program was running, or not expected to.
         absent_s = {
             name: self._scanned_at - tree.program_seen
@@ -125,8 +133,9 @@ class CrashWatch:
         return {"nodes": list(self._nodes), "missing": missing}
 
     def _tick(self) -> None:
-        """Scan, unless a fault is imminent, and schedule the next scan within the CPU budget."""
+        """Scan the nodes' processes, and schedule the next scan within the CPU budget."""
         next_fault_at = self._next_fault()
+        # Postpone a scan that could delay an imminent fault, unless the last scan is a second old or more.
         if (
             next_fault_at is not None
             and 0 < next_fault_at - now() < _BEFORE_FAULT_S
@@ -137,10 +146,12 @@ class CrashWatch:
         cpu_time_before = time.thread_time()
         self._scan()
         cpu_s = time.thread_time() - cpu_time_before
-        self._loop.after_about(min(max(_SCAN_S, cpu_s / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
+        interval_s = max(_SCAN_S, cpu_s / _CPU_SHARE)  # so that scanning takes at most that share of a CPU
+        self._loop.after_about(min(interval_s, _SLOWEST_SCAN_S), self._tick)
 
     def _scan(self) -> None:
         """Watch new processes, update pause times, and inspect those that are due, within a CPU budget."""
+        # A node gets a process tree only once it has a process besides its main one (``node.pid``).
         for node, pid in self._candidates():
             if pid != node.pid or node.name in self._trees:
                 self._watch(node, pid)
@@ -152,6 +163,7 @@ class CrashWatch:
             if node.want.status == PAUSED:
                 for process in tree.processes.values():
                     process.paused_s += scanned_at - self._scanned_at
+            # The program does not count as missing while the node is down, being terminated, or paused.
             stopped = node.unwanted or node.expected or node.pid is None or node.want.status == PAUSED
             if stopped or any(watched.is_program for watched in tree.processes.values()):
                 tree.program_seen = scanned_at
@@ -181,15 +193,20 @@ class CrashWatch:
                 )
             else:
                 node_by_inode[location.inode] = node
-        # New processes are attributed by network namespace, and listed only if there are local nodes.
-        for pid in self._new_processes.since_last_call() if node_by_inode else ():
+        if not node_by_inode:  # there are no local nodes
+            return
+        # A new process belongs to the node in whose network namespace it runs.
+        for pid in self._new_processes.since_last_call():
             with contextlib.suppress(OSError, KeyError):
                 yield node_by_inode[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
 
     def _watch(self, node: Node, pid: int) -> None:
         """Start watching a node's process through a pidfd, unless it is watched or the node is stopping."""
         tree = self._trees.get(node.name)
-        if node.unwanted or (tree and pid in tree.processes) or not (member := read(pid, self._excluded)):
+        if node.unwanted or (tree and pid in tree.processes):
+            return
+        member = read(pid, self._excluded)
+        if member is None:  # it has exited, or is not a node's process
             return
         try:
             pidfd = syscalls.pidfd_open(pid)
@@ -198,13 +215,14 @@ class CrashWatch:
         tree = self._trees.setdefault(node.name, _Tree(node, program_seen=now()))
         tree.node = node  # a node that returns from another host is a new object
         process = tree.processes[pid] = _Process(
-            pid, pidfd, member.parent, start_time(member), pid == node.pid
+            pid, pidfd, parent=member.parent, born=start_time(member), main=pid == node.pid
         )
         process.executable, process.command = process_info.executable(pid), command_line(pid)
         self._loop.when_readable(pidfd, partial(self._on_exit, tree, process))
 
     def _inspect(self, tree: _Tree, process: _Process) -> None:
         """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
+        # The next inspection follows after a quarter of the process's age, up to a maximum.
         process.inspect_at = now() + min((now() - process.born) / 4, _SLOWEST_INSPECTION_S)
         process.main |= process.pid == tree.node.pid
         process.executable = process_info.executable(process.pid) or process.executable

@@ -26,10 +26,14 @@ def is_program(path: str) -> bool:
 
 
 def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
-    """Return the path of the first argument that is a program, including Python's ``-m MODULE``."""
+    """Return the path of the first argument that is a program, including Python's ``-m MODULE``, or "".
+
+    Relative paths are resolved against ``folder``, and absolute ones are prefixed with ``root``.
+    """
     for previous, argument in zip(["", *arguments], arguments):
         module = argument.replace(".", "/")
-        for name in (f"{module}.py", f"{module}/__main__.py") if previous == "-m" else (argument,):
+        candidates = [f"{module}.py", f"{module}/__main__.py"] if previous == "-m" else [argument]
+        for name in candidates:
             path = root + name if name.startswith("/") else os.path.join(folder, name)
             if not name.startswith("-") and is_program(path):
                 return path
@@ -46,7 +50,9 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
         try:
             name, cwd = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
             argv = Path(f"{proc}/cmdline").read_bytes().decode(errors="surrogateescape").split("\0")
-            is_child = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1]) in pids
+            # The parent is the second field after the parenthesized command name.
+            parent_pid = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1])
+            is_child = parent_pid in pids
         except (OSError, IndexError):
             continue
         yield name, f"{proc}/exe", is_child  # the running file, even if it was replaced on disk

@@ -39,7 +39,7 @@ class ExcludedProcesses:
         """Start times by PID of the client and its ancestors. The runner's argv may resemble a node's."""
 
     def serve(self, pid: int) -> Mapping[int, int]:
-        """Make ``pid`` the client, and return its and its ancestors' start times by PID."""
+        """Exclude the client ``pid`` and its ancestors from all nodes; return their start times by PID."""
         self.client = {}
         while pid > 0 and pid not in self.client:
             try:
@@ -90,7 +90,10 @@ def all_processes(foreign: ExcludedProcesses) -> dict[int, Member]:
 
 
 def read(pid: int, foreign: ExcludedProcesses) -> Member | None:
-    """Read a process from /proc. Return None if it is foreign, has exited or is a kernel thread."""
+    """Read a process from /proc. Return None if it has exited, is a kernel thread, or is in ``foreign``.
+
+    ``foreign`` holds the agent's and its helpers' sessions, and the client's processes (pid → start time).
+    """
     try:
         if os.getsid(pid) in foreign.sessions:
             return None

@@ -21,6 +21,7 @@ class NewProcesses:
     def since_last_call(self) -> list[int]:
         """Return the PIDs that have appeared; at first, all of them."""
         last_pid, now = _last_pid(), time.monotonic()
+        # Skip the listing of /proc if the kernel has allocated no PID since the two previous calls.
         is_unchanged = last_pid and self._last_pids == (last_pid, last_pid)
         self._last_pids = self._last_pids[1], last_pid
         if is_unchanged and now - self._listed_at < _RELIST_S:
@@ -34,6 +35,7 @@ def _last_pid() -> bytes:
     try:
         fd = os.open("/proc/loadavg", os.O_RDONLY | os.O_CLOEXEC)
         try:
+            # The PID is the last field. A 0 there means that it is unknown, and is stripped to nothing.
             return os.read(fd, 128).rpartition(b" ")[2].strip().lstrip(b"0")
         finally:
             os.close(fd)

@@ -30,6 +30,7 @@ def exit_code(pid: int, pidfd: int) -> int | None:
         fields = file.read().rpartition(b")")[2].split()
         if fields[0] in (b"Z", b"X"):
             return os.waitstatus_to_exitcode(int(fields[49]))  # a zombie's wait status
+    # The process is already reaped, so ask the pidfd for the status.
     with contextlib.suppress(OSError, ValueError):
         reply = fcntl.ioctl(pidfd, _PIDFD_GET_INFO, _PIDFD_INFO.pack(_PIDFD_INFO_EXIT, 0))
         mask, status = _PIDFD_INFO.unpack(reply)
@@ -43,13 +44,16 @@ def listens(pid: int, parent: int) -> bool:
     socket_inodes = _socket_inodes(pid)
     if socket_inodes and parent != os.getpid():
         socket_inodes -= _socket_inodes(parent)
-    for table in ("udp", "udp6", "tcp", "tcp6") if socket_inodes else ():
+    if not socket_inodes:
+        return False
+    for table in ("udp", "udp6", "tcp", "tcp6"):
         with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
-            file.readline()
+            file.readline()  # the header
             # Field 1 is the local address and port, 3 the state, and 9 the inode.
             for fields in map(str.split, file):
                 if table.startswith("tcp") and fields[3] != _TCP_LISTEN:
                     break  # listening sockets come first
+                # A UDP server's socket is unconnected and has a fixed port (the last 4 hex digits).
                 is_udp_server = (
                     fields[3] == _UDP_UNCONNECTED and int(fields[1][-4:], 16) < _FIRST_EPHEMERAL_PORT
                 )
@@ -59,6 +63,7 @@ def listens(pid: int, parent: int) -> bool:
 
 
 def _socket_inodes(pid: int) -> set[str]:
+    """Return the inodes of a process's open sockets, whose descriptors link to ``socket:[INODE]``."""
     inodes = set()
     with contextlib.suppress(OSError):
         for fd in os.listdir(f"/proc/{pid}/fd"):

@@ -91,7 +91,11 @@ class Nodes:
         return {**self.peers, **{name: node.place for name, node in self.all.items()}}
 
     def members(self, nodes: Iterable[Node]) -> dict[str, list[Member]]:
-        """Return the live processes of each node, sharing the scan of /proc between nodes."""
+        """Return the live processes of each node, sharing the scan of /proc between nodes.
+
+        A node's processes are normally all those in its network namespace. For a container, a pod or a node
+        in a shared namespace, its location lists them instead.
+        """
         chosen = list(nodes)
         shared_locations = {node.name: location for node in chosen if (location := _shared_location(node))}
         inodes = [node.place.inode for node in chosen if node.name not in shared_locations]
@@ -114,7 +118,9 @@ class Nodes:
 
     def is_new(self, node: Node, member: Member) -> bool:
         """Return whether a process of an attached node has appeared since the last scan."""
-        return node.place.found and node.known.get(member.pid) != member.started
+        is_attached = node.place.found
+        # ``known`` maps the pids of the last scan to their start times.
+        return is_attached and node.known.get(member.pid) != member.started
 
     # --- starting
 
@@ -124,7 +130,7 @@ class Nodes:
         ``why`` is the reason that events report, such as ``first`` or ``heal``.
         """
         node = self.all[name]
-        node.begun = True
+        node.begun = True  # until a permanent stop
         callback = done or _ignore_start
         # The node's container has yet to be created. ``unwanted``: it must be down or is being terminated.
         if node.absent:
@@ -144,12 +150,11 @@ class Nodes:
             )
         # ``back`` is the host command that restarts an attached node.
         elif node.spec.back:
-            on_appeared, on_crashed = (
-                partial(on_result, why, callback, node)
-                for on_result in (self._on_start_result, self._exited_unseen)
-            )
+            on_appeared = partial(self._on_start_result, why, callback, node)
+            on_crashed = partial(self._exited_unseen, why, callback, node)
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
-            delegate = start_delegate(self._emit, node)  # its hooks may rightly take minutes
+            # A start by the runner (``delegate``) is never overdue, because its hooks may take minutes.
+            delegate = start_delegate(self._emit, node)
             overdue = None if delegate else partial(self._start_overdue, node)
             run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
         else:
@@ -171,7 +176,11 @@ class Nodes:
     def _on_start_result(
         self, reason: str, done: Started, node: Node, pid: int | None, error: str | None
     ) -> None:
-        """Report a start that succeeded or failed, and apply the active conditions to a new process."""
+        """Report a start that succeeded or failed, and apply the active conditions to a new process.
+
+        ``pid`` and ``error`` are both None if the start was cancelled. A failed first start is reported only
+        to ``done``, unless the runner creates the node's container (``replaceable``).
+        """
         node.starting = False
         if pid is not None:
             version_field = {} if node.version is None else {"version": node.version}
@@ -185,7 +194,7 @@ class Nodes:
         elif error is not None and (reason != "first" or node.spec.replaceable):
             command_field = {"command": "start"} if isinstance(error, CommandFailure) else {}
             self._emit("problem", text=error, node=node.name, **command_field)
-            if node.spec.back:
+            if node.spec.back:  # a start by host command was announced as awaited
                 self._emit("awaited", node=node.name, why=reason, failed=True)
         done(node.name, pid, error)
 
@@ -201,13 +210,15 @@ class Nodes:
         node.ended_at = now()
         log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
         self._emit("exited", node=node.name, pid=None, code=code, expected=False, **log_size_field)
+        # The node was started again, so the undo record for restarting it is no longer needed.
         if node.revival:
             node.revival.done()
         done(node.name, None, None)
 
     def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
         """Record a newly forked main process, and watch for its exit unless a spawner reports that."""
-        node.pid, node.pidfd, node.silent = pid, pidfd, False
+        node.pid, node.pidfd = pid, pidfd
+        node.silent = False  # its exit is to be reported
         # The exit is expected if the node must already be down or is being terminated.
         node.expected = node.unwanted
         node.started_at = now()
@@ -227,13 +238,13 @@ class Nodes:
             return
         # The exit is expected if the node must be down or is being stopped (``unwanted``, ``is_stopping``).
         node.pid, node.expected, node.silent = pid, node.unwanted or is_stopping(node), False
-        self._loop.when_readable(node.pidfd, partial(self.exited, name, pid, None))
+        self._loop.when_readable(node.pidfd, partial(self.exited, name, pid, code=None))
         if not node.unwanted:
             finish_wait(node, pid)
 
     def leave(self, node: Node) -> None:
         """Resume and stop watching the processes of an attached node that was replaced or has moved."""
-        node.released_at = now()
+        node.released_at = now()  # the exits of its current processes are not crashes
         self._paused_processes.resume(node.name)
         if node.pidfd is not None:
             self._loop.forget(node.pidfd)
@@ -270,7 +281,7 @@ class Nodes:
         node.pid = node.pidfd = None
         node.ended_at = now()
         node.exit_count += 1
-        self.audit.explain(pid)
+        self.audit.explain(pid)  # so that this exit is not also reported as a failed start
         if not node.silent:
             log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
             self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **log_size_field)
@@ -297,8 +308,8 @@ class Nodes:
         """Watch the children of an exited spawner through pidfds. Their exit codes will be unknown."""
         for node in self.all.values():
             if node.spec.spawner == spawner and node.pid is not None and node.pidfd is not None:
-                ended = partial(self.exited, node.name, node.pid, None)
-                self._loop.when_readable(node.pidfd, ended)
+                on_exit = partial(self.exited, node.name, node.pid, code=None)
+                self._loop.when_readable(node.pidfd, on_exit)
 
     # --- conditions
 
@@ -312,11 +323,13 @@ class Nodes:
         changed_count = 0
         for node in self.all.values():
             new, old = wanted.get(node.name, _RUNNING), node.want
+            # A node that a crash point has paused stays paused, unless it must go down.
             if node.name in self.suspended and new.status != DOWN:
                 new = new._replace(status=PAUSED)
             if new == old:
                 continue
             node.want = new
+            # Queue the new disk operations. If the node is already down, they can run at once.
             self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
             if old.status == DOWN and node.task is None:
                 self.storage.perform(node)
@@ -331,9 +344,12 @@ class Nodes:
                 self._change_status(node, old.status, since)
             if node.spec.replaceable and (new.version or node.spec.version) == node.version:
                 continue  # the node was upgraded before it moved to this host
+            # Restart a started node for its new version. One that is or was down gets it at its next start.
             if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
                 on_stopped = partial(self._restart_after_stop, "upgrade", node, False)
-                self._begin_task(node, TerminateTask(since, on_stopped, signal.SIGTERM, now() + _ESCALATE_S))
+                self._begin_task(
+                    node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S)
+                )
         return changed_count
 
     def suspend(self, node: Node) -> None:
@@ -369,7 +385,8 @@ class Nodes:
     def _down_task(self, node: Node, since: float) -> TerminateTask:
         """Create the task that terminates a node for a ``down`` condition."""
         signum = signal_number(node.want.signal)
-        return TerminateTask(since, partial(self._on_down, node, node.want.wipe), signum, now() + _ESCALATE_S)
+        on_down = partial(self._on_down, node, node.want.wipe)
+        return TerminateTask(since, on_down, signum, force_at=now() + _ESCALATE_S)
 
     def _on_down(self, node: Node, wipe_requested: bool, task: Task) -> None:
         """Run a terminated node's disk operations and report it as down, then restart it or keep it down."""
@@ -377,30 +394,31 @@ class Nodes:
         if wipe_requested or node.want.wipe:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
         node.down_reported = True
+        # ``leaked_s`` is how long after the scheduled time the last process ended.
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
         if node.want.status != DOWN:
             self._bring_up(node, "heal")
         else:
+            # The node's stop command, if it has one, keeps a supervisor from restarting it.
             emit_problem = partial(self._emit, "problem", node=node.name, command="stop")
             run_stop_command(self._loop, node, lambda text: emit_problem(text=text))
 
     def _bring_up(self, node: Node, reason: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
-        # An attached node (``place.found``) without a start command can only be restarted externally.
-        needs_supervisor = node.place.found and not node.startable
+        is_attached = node.place.found
+        # An attached node that the agent has no command to start can only be restarted externally.
+        needs_supervisor = is_attached and not node.startable
+        # Leave a node alone if it was never started or was stopped for good (not ``begun``).
         if not node.begun or not (node.startable or node.spec.supervised or needs_supervisor):
             return
+        # If the runner must replace the node's container first, this method is called again afterwards.
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
         # A supervisor is declared, is the only option, or has been seen to restart the node before.
         supervised = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
-        on_appeared = partial(
-            self._on_start_result,
-            "supervisor" if supervised and reason != "first" else reason,
-            _ignore_start,
-            node,
-        )
-        if node.place.found and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
+        reported_reason = "supervisor" if supervised and reason != "first" else reason
+        on_appeared = partial(self._on_start_result, reported_reason, _ignore_start, node)
+        if is_attached and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
             on_appeared(node.pid, None)  # the supervisor has already restarted it
         elif node.spec.supervised:
             # ``awaited`` is called when the node's new process appears.
@@ -436,8 +454,17 @@ class Nodes:
 
         Attached nodes outlive the agent, so it must leave them in their desired state.
         """
-        attached = [node for node in self.all.values() if node.place.found]
-        busy = any(node.task or node.starting or (node.awaited and node.startable) for node in attached)
+
+        def has_pending_operation(node: Node) -> bool:
+            """Return whether the agent is still signalling or starting a node."""
+            # ``awaited`` is set until a restarted node's process appears. A restart that only a supervisor
+            # can perform (not ``startable``) does not need the agent.
+            awaits_agent_restart = node.awaited is not None and node.startable
+            return node.task is not None or node.starting or awaits_agent_restart
+
+        # ``place.found``: the node was discovered in an existing network, not created by the local driver.
+        attached_nodes = [node for node in self.all.values() if node.place.found]
+        busy = any(has_pending_operation(node) for node in attached_nodes)
         if busy and patience_s > 0:
             self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
         else:
@@ -465,7 +492,8 @@ class Nodes:
     def restart(self, names: Iterable[str], name_of_signal: str, wipes: bool, since: float) -> None:
         """End the nodes' processes and start them again, whatever their restart policy.
 
-        Under ``down`` they are started when that ends. Nodes that were never started stay as they are.
+        ``wipes`` also erases their data. A node that a ``down`` fault keeps down is started when that fault
+        ends. Nodes that were never started (not ``begun``) stay as they are.
         """
         signum = signal_number(name_of_signal)
         for name in names:
@@ -490,7 +518,7 @@ class Nodes:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
                 retry = partial(self._restart_after_stop, reason, node, wipes)
-                self._begin_task(node, TerminateTask(task.since, retry, signal.SIGKILL, now()))
+                self._begin_task(node, TerminateTask(task.since, retry, signal.SIGKILL, force_at=now()))
                 return
         self._bring_up(node, reason)
 
@@ -504,9 +532,9 @@ class Nodes:
         signum = signal_number(name_of_signal)
         for name in sorted(remaining):
             node = self.all[name]
-            node.begun = False
+            node.begun = False  # prevents any restart
             on_stopped = partial(_count_stopped, name, remaining, done)
-            self._begin_task(node, TerminateTask(now(), on_stopped, signum, now() + within))
+            self._begin_task(node, TerminateTask(now(), on_stopped, signum, force_at=now() + within))
 
     # --- polling until tasks complete
 
@@ -515,6 +543,7 @@ class Nodes:
 
         A termination is refused if the undo record for restarting the node cannot be written.
         """
+        # ``revival`` describes how to restart an attached node if the agent dies.
         if isinstance(task, TerminateTask) and node.revival:
             try:
                 node.revival.record_undo()
@@ -527,6 +556,7 @@ class Nodes:
                 return
         node.task = task
         if isinstance(task, TerminateTask):
+            # Cancel any pending start, and mark the coming exits as caused by the agent.
             finish_wait(node, None)
             node.is_start_interrupted = True
             self.audit.stopping(node)
@@ -534,10 +564,10 @@ class Nodes:
             node.expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:
                 self._signal_main(node, signal.SIGKILL, task)
-        elif (
-            isinstance(task, PauseTask) and (main := self._unstopped_main(node)) and task.may_stop([main.pid])
-        ):
-            self._signal_main(node, signal.SIGSTOP, task)
+        elif isinstance(task, PauseTask):
+            main = self._unstopped_main(node)
+            if main and task.may_stop([main.pid]):  # this writes the undo record
+                self._signal_main(node, signal.SIGSTOP, task)
         self._poll_s = _MIN_POLL_S
         if self._check_timer is None:
             self._check_timer = self._loop.after(0, self._step_tasks)
@@ -578,7 +608,7 @@ class Nodes:
             node.settled_at = scanned_at
             if not isinstance(task, PauseTask):
                 self._paused_processes.resume(node.name)
-            self.audit.explain(*task.pids)
+            self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts
             task.done(task)
             # A ``down`` condition that began during this task still has to be applied.
             if node.task is None and node.want.status == DOWN and not node.down_reported:
@@ -588,19 +618,24 @@ class Nodes:
             self._poll_s = min(self._poll_s * 1.5, _MAX_POLL_S)
 
     def _report_containers(self, name: str, location: NodeLocation, task: Task) -> None:
-        """Report the containers of a pod that a fault is stopping, so that their exits are no failures."""
+        """Emit ``signalled`` once for each container of a pod whose processes the task has signalled.
+
+        The runner then knows that a fault caused the container's exit, and does not report it as a crash.
+        """
+        pod_uid = location.what.value  # the identifier by which the node is discovered
         for container in sorted(location.containers.take_unreported(task.pids)):
-            self._emit(
-                "signalled", node=name, pod=location.what.value, container=container.name, id=container.id
-            )
+            self._emit("signalled", node=name, pod=pod_uid, container=container.name, id=container.id)
 
 
 def _shared_location(node: Node) -> NodeLocation | None:
-    """Return the node's location if other processes may share its network namespace."""
+    """Return the node's location if its network namespace does not identify its processes, otherwise None.
+
+    That is so if the namespace is ``shared``, or if the node is a container or pod (``contained``).
+    """
     location = node.place
-    return (
-        location if isinstance(location, NodeLocation) and (location.shared or location.contained) else None
-    )
+    if isinstance(location, NodeLocation) and (location.shared or location.contained):
+        return location
+    return None
 
 
 def _boot_ticks() -> int:
@@ -628,5 +663,8 @@ def _is_running(node: Node) -> bool:
 
     A container's last processes may be gone before the exit of its main process is reported.
     """
-    # With a restart command (``back``), a process that is being stopped no longer counts.
-    return node.pid is not None and not (node.spec.back and (node.expected or is_stopping(node)))
+    if node.pid is None:
+        return False
+    # With a restart command (``back``), a process that is being stopped no longer counts. ``expected`` means
+    # that the agent is terminating it.
+    return not (node.spec.back and (node.expected or is_stopping(node)))

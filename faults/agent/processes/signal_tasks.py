@@ -36,7 +36,11 @@ class Task:
         return round(max(0.0, self.finished_at - self.since), 6)
 
     def step(self, members: Sequence[Member], now: float) -> bool:
-        """Send any outstanding signals and return whether the task is complete."""
+        """Send any outstanding signals to a node's processes, and return whether the task is complete.
+
+        One scan can miss a concurrent fork, so completion needs consecutive scans with nothing to do. The
+        first of them gives the completion time.
+        """
         if self._work(members, now):
             self._idle_scans = 0
             return False

@@ -70,7 +70,8 @@ def spawn(
 
     ``stdio`` may be a pair of descriptors for stdout and stderr. The program inherits descriptor ``keep``.
     ``identity`` sets its user and cgroups, which default to the agent's. ``host`` is a PID whose namespaces
-    it enters. ``first`` and then ``intercept`` run in the child before the identity changes.
+    it enters. ``first`` and then ``intercept`` run in the child before the identity changes. A ``held``
+    child waits before exec until a byte is written to its ``gate`` pipe.
     """
     read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     wait_fd, gate_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
@@ -134,6 +135,7 @@ def _exec_child(
         if identity is not None:
             stage = "set the user and cgroups of"
             _assume_identity(identity)
+        # Wait to be released. EOF means that the start was cancelled.
         if gate_fd is not None and not os.read(gate_fd, 1):
             os._exit(0)
         stage = "run"
@@ -160,7 +162,7 @@ def _reset_signals() -> None:
 def _enter_namespaces(pid: int) -> None:
     """Enter a process's namespaces. Open them all first: a new mount namespace may change /proc."""
     for fd in [os.open(f"/proc/{pid}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC) for name in _NAMESPACES]:
-        setns(fd, 0)
+        setns(fd, kind=0)  # 0 accepts any type of namespace
 
 
 def _assume_identity(identity: Identity) -> None:

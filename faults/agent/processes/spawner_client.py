@@ -50,7 +50,7 @@ class Spawner:
                 argv,
                 env={**env, FD_NAME: str(child_fd)},
                 cwd=cwd,
-                stdio=Stdio(None, log, log),
+                stdio=Stdio(stdout=log, stderr=log),
                 namespace=None,
                 keep=child_fd,
             )
@@ -67,7 +67,10 @@ class Spawner:
         self._loop.when_readable(child.pidfd, lambda: self._reap(child.pid, child.pidfd))
 
     def ask(self, node: Node, forked: Forked) -> None:
-        """Request a fork into the node's namespace. ``forked`` receives (pid, gate, error)."""
+        """Ask the spawner (a fork server) to fork a node's process into the node's network namespace.
+
+        ``forked`` receives the pid, the write end of the pipe that releases the process, and any error.
+        """
         if self._socket is None:
             forked(0, None, f"{node.name}: the spawner {self._name} has exited (see its log)")
             return

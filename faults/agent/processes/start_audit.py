@@ -70,6 +70,7 @@ class StartAudit:
 
     def attached(self, node: Node) -> None:
         """Read the initial value of a node's restart counter, if it has one."""
+        # Only a systemd unit or a container found by name has a counter, which ``spec.state`` prints.
         location = node.place
         if (
             isinstance(location, NodeLocation)
@@ -80,8 +81,10 @@ class StartAudit:
 
     def stopping(self, node: Node) -> None:
         """Begin to watch for a node's restart. Call this before its processes are signalled."""
+        is_attached = node.place.found
+        # ``spec.state`` is the host command that prints the supervisor's view of the node.
         is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
-        if not node.place.found or is_audited_by_runner or node.name in self._restarts:
+        if not is_attached or is_audited_by_runner or node.name in self._restarts:
             return
         # Without a supervisor's restart counter, failed starts are found through kernel process events.
         if node.restart_offset is None and self._events is None:
@@ -128,10 +131,12 @@ class StartAudit:
         """
         node = restart.node
         is_lost, node.is_counter_lost = node.is_counter_lost, False
+        # ``restart_offset`` is the supervisor's counter minus the agent's exit count, when last aligned.
         if is_lost or state.restarts is None or node.restart_offset is None:
             self._report_crash(node, None, certain=False)
         elif state.restarts > node.restart_offset + node.exit_count:
-            # Without ``back``, the counter also has any instance that the agent killed before it saw it.
+            # Without a restart command (``back``), the supervisor also restarts a node that must stay down,
+            # and the agent may have killed those instances without seeing their exits.
             self._report_crash(node, None, certain=bool(node.spec.back) or not restart.was_down)
         _rebase_restart_counter(node, pid, state)
 
@@ -154,18 +159,22 @@ class StartAudit:
                 events.close()
 
     def _read_events(self, limit: int) -> None:
-        for event in self._events.read(limit) if self._events else ():
+        """Read up to ``limit`` kernel process events, and record them for each watched restart."""
+        if self._events is None:
+            return
+        for event in self._events.read(limit):
             for restart in self._restarts.values():
                 self._record(restart, event)
 
     def _record(self, restart: _Restart, event: ProcessEvent) -> None:
-        """Track the children of the node's ancestors, and forget those whose exit is no failed start.
+        """Track the children of the node's ancestors, and forget those whose exit was not a failed start.
 
         ``event.value`` is the parent's pid for a fork, and the exit code for an exit.
         """
         child = restart.children.get(event.pid)
         if event.kind == FORK:
-            if event.value in restart.lineage[1:] and event.value != os.getpid():
+            old_ancestors = restart.lineage[1:]  # of the main process that was stopped
+            if event.value in old_ancestors and event.value != os.getpid():
                 restart.children[event.pid] = _Child(event.value)
         elif child and event.kind == EXEC:
             child.commands += filter(None, [command_line(event.pid)])
@@ -173,11 +182,17 @@ class StartAudit:
             child.code = event.value
             # A failed start exited with an error or ran the node's command, and was not killed by a fault.
             by_fault = event.value in _SIGNALLED and any(node.unwanted for node in self._nodes.values())
-            if by_fault or not (event.value or restart.command in child.commands):
+            may_be_failed_start = event.value != 0 or restart.command in child.commands
+            if by_fault or not may_be_failed_start:
                 del restart.children[event.pid]
 
     def _check_children(self, restart: _Restart) -> None:
-        """Report a failed child of the supervisor: the nearest ancestor of the old and new main process."""
+        """Report a crash if a process that was forked during a node's restart looks like a failed start.
+
+        The supervisor is the nearest common ancestor of the old and the new main process. The crash is
+        certain if a child of the supervisor ran the node's or its launcher's command and exited with an
+        error. A lineage is a process followed by its ancestors.
+        """
         node, lineage = restart.node, _lineage(restart.node.pid)
         # The node counts as supervised unless the agent restarted it, directly or by a host command.
         is_supervised = not (node.spec.back or os.getpid() in lineage or node.started_at > node.released_at)
@@ -210,6 +225,7 @@ def _lineage(pid: int | None) -> list[int]:
     with contextlib.suppress(OSError, IndexError):
         while pid and pid not in ancestors:
             with open(f"/proc/{pid}/stat", "rb") as file:
+                # The parent is the second field after the parenthesized command name.
                 parent = int(file.read().rpartition(b")")[2].split()[1])
             ancestors.append(pid)
             pid = parent
@@ -220,7 +236,10 @@ def _may_be_node(child: _Child) -> bool:
     """Return whether a failed child may have been the node, although its command line is not the node's."""
     if not child.commands:
         return True  # it ended before it could be read
-    return child.parent != _INIT and os.path.basename(child.commands[-1].split()[0]) not in _HELPERS
+    if child.parent == _INIT:  # init starts many unrelated programs
+        return False
+    program = os.path.basename(child.commands[-1].split()[0])
+    return program not in _HELPERS
 
 
 def _is_container_id(node: Node) -> bool:

@@ -77,7 +77,8 @@ class Starter:
     def _start_next(self) -> None:
         """Start the first queued node, and leave the next one for the event loop's next turn."""
         node, ready = self._queue[0]
-        if node.unwanted:
+        # ``ready`` receives (node, pid, error). Without pid and error, the start counts as cancelled.
+        if node.unwanted:  # the node must be down, or is being terminated
             ready(node, None, None)
         elif node.spec.spawner:
             self._request_fork(node, node.spec.spawner, ready)
@@ -97,12 +98,14 @@ class Starter:
             ready(node, None, f"{spec.name} has no command line")
             return
         paused = node.want.status == PAUSED
+        # An attached node keeps its original user (``revival``). A wiped one (``bare``) gets its set-up files
+        # back before exec.
         try:
             child = spawn(
                 program.run,
                 env=program.env,
                 cwd=spec.cwd,
-                stdio=Stdio(None, spec.log, spec.log),
+                stdio=Stdio(stdout=spec.log, stderr=spec.log),
                 namespace=node.place.namespace,
                 held=paused or self._holder.holds(spec.name),
                 identity=node.revival.identity if node.revival else None,
@@ -171,7 +174,11 @@ class Starter:
     def _on_spawner_reply(
         self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None
     ) -> None:
-        """Register the process that a spawner has forked and release it, or report the failure."""
+        """Register the process that a spawner has forked and release it, or report the failure.
+
+        ``gate`` is the pipe on which the process waits. ``ready`` receives (node, pid, error), with neither
+        pid nor error if the start is cancelled because the node must be down (``unwanted``).
+        """
         if error is None:
             try:
                 self._on_started(node, pid, syscalls.pidfd_open(pid))
@@ -206,7 +213,7 @@ class Starter:
             self._open_gate(node, pid, gate, callback)
 
     def _is_inside(self, node: Node, pid: int) -> bool:
-        """Return whether the process has exited or entered its namespace, which makes it a member."""
+        """Return whether a forked process has entered the node's network namespace, or is gone."""
         try:
             return node.pid != pid or os.stat(f"/proc/{pid}/ns/net").st_ino == node.place.inode
         except OSError:
@@ -240,7 +247,7 @@ class Starter:
 
 def _restore_files(spec: Spec) -> None:
     """Restore the set-up files in a wiped data directory. Raises OSError."""
-    if spec.kept and spec.data:
+    if spec.kept and spec.data:  # ``kept`` is a copy of the data directory from after set-up
         copy(spec.kept, spec.data)
         if spec.disk:
             syscalls.syncfs(spec.data)  # set-up files must survive a power loss

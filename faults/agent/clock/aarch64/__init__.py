@@ -75,6 +75,7 @@ def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: 
     """Return whether the link register or the stack may hold a return address into the injected code."""
     if position.link is None:
         return True
+    # ``& ~7`` rounds the length down to whole 8-byte words.
     stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))
     blob_size = blob_range[1] - blob_range[0]
     # The masked difference is below the size only for an address within the blob.

@@ -65,6 +65,7 @@ def _offset_field(word: int) -> tuple[int, int] | None:
 
 def branch(source: int, goal: int) -> bytes:
     """Encode a branch from ``source`` to ``goal``. Raises RelocationError beyond 128 MiB."""
+    # The opcode of ``b``, whose lowest 26 bits hold the distance in 4-byte instructions.
     return struct.pack("<I", _with_field(0x14000000, 0, 26, (goal - source) >> 2))
 
 
@@ -84,6 +85,7 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
     first_instruction = _word(image, entry)
     undo_instruction = _PADS.get(first_instruction)
     patch_offset = entry + 4 if first_instruction in _PADS else entry
+    # Instructions are 4 bytes long, and a PC-relative offset counts instructions.
     for source in range(entry, min(entry + size, len(image) - 3), 4):
         instruction = _word(image, source)
         offset_field = _offset_field(instruction)
@@ -138,9 +140,10 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
 
 
 def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:
-    """Build the trampoline for ``place``: ``pad``, the instruction at ``at``, and a branch back.
+    """Build a trampoline that runs the instruction at offset ``at`` of the vDSO, then branches back after it.
 
-    Raises RelocationError.
+    ``place`` is the trampoline's own offset, and ``pad`` a landing pad instruction to run first. Raises
+    RelocationError.
     """
     relocated_offset = place + len(pad)
     code = pad + struct.pack("<I", relocate_instruction(_word(image, at), at, relocated_offset))

@@ -62,9 +62,10 @@ def _decode(code: bytes, start: int) -> Instruction:
     while code[cursor] in (0x66, 0xF2, 0xF3):  # operand-size and repeat prefixes
         is_16_bit |= code[cursor] == 0x66
         cursor += 1
-    if 0x40 <= code[cursor] <= 0x4F:
+    if 0x40 <= code[cursor] <= 0x4F:  # REX prefix
         rex_prefix = code[cursor]
         cursor += 1
+    full_immediate_size = 2 if is_16_bit else 4
     opcode = code[cursor]
     cursor += 1
     if 0x50 <= opcode <= 0x5F or opcode == 0x90:  # push, pop, nop
@@ -78,7 +79,9 @@ def _decode(code: bytes, start: int) -> Instruction:
     if opcode == 0xE9:  # jmp rel32
         return Instruction(cursor + 4 - start, "jump", distance=_signed(code, cursor, 4))
     if 0xB8 <= opcode <= 0xBF:  # mov register, immediate
-        return Instruction(cursor + (8 if rex_prefix & 8 else 2 if is_16_bit else 4) - start)
+        if rex_prefix & 8:  # REX.W: a 64-bit immediate
+            return Instruction(cursor + 8 - start)
+        return Instruction(cursor + full_immediate_size - start)
     immediate_size = 0
     if opcode == 0x0F:  # two-byte opcode
         opcode = code[cursor]
@@ -92,10 +95,11 @@ def _decode(code: bytes, start: int) -> Instruction:
     elif opcode in _IMM8:
         immediate_size = 1
     elif opcode in _IMM32:
-        immediate_size = 2 if is_16_bit else 4
+        immediate_size = full_immediate_size
     elif opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
-        operand_size = 1 if opcode == 0xF6 else 2 if is_16_bit else 4
-        immediate_size = operand_size if code[cursor] >> 3 & 7 < 2 else 0
+        operand_size = 1 if opcode == 0xF6 else full_immediate_size
+        is_test = code[cursor] >> 3 & 7 < 2  # the reg field of ModRM selects the operation
+        immediate_size = operand_size if is_test else 0
     elif not (opcode in _PLAIN or (opcode < 0x40 and opcode & 7 < 4)):
         # Not one of the arithmetic instructions on registers and memory.
         raise RelocationError(f"unsupported opcode {opcode:02x}")

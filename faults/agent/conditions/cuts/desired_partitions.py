@@ -44,7 +44,11 @@ class HasPorts(Protocol):
 
 
 def read(state: Mapping[str, Any]) -> DesiredPartitions:
-    """Parse ``cuts`` and ``port_cuts`` of the desired state. Raises ValueError."""
+    """Parse the full (``cuts``) and port-specific partitions of the desired state. Raises ValueError.
+
+    Each has ``blocks``, which are groups of node names, and ``cut``, whose entries start with the indices of
+    a sending and a receiving block.
+    """
     cuts, port_cuts = (state.get(part) or {} for part in PARTS)
     port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in port_cuts.get("cut") or ()]
     desired = DesiredPartitions(

@@ -49,7 +49,7 @@ class ReceiverTable(LeasedTable):
         if not self._undo_record:
             self._undo_record = self._undo.record_undo("table", inode=self.inode, run=self._run)
         self.make(ruleset(self._control_connection), left_s)
-        self.held = {}
+        self.held = {}  # the recorded contents of the sets
 
     def fill(self, made: bytes, sets: Sets) -> None:
         """Commit the prepared transaction ``made``, and remember ``sets`` as the table's contents.
@@ -62,7 +62,9 @@ class ReceiverTable(LeasedTable):
     def _changed(self) -> str | None:
         """Return a message if the sets in the kernel differ from the committed ones, otherwise None."""
         for name in SETS:
-            if self.nft.contents(TABLE, name, family=FAMILY).keys() != self.held.get(name, frozenset()):
+            actual = self.nft.contents(TABLE, name, family=FAMILY).keys()
+            committed = self.held.get(name, frozenset())
+            if actual != committed:
                 return f"the nftables set of partitions was changed by another program in {self.where}"
         return None
 
@@ -180,6 +182,7 @@ class ReceiverPartitions:
             table.install(self._lease_expiry - now)
             table.fill(transaction, sets)
         else:
+            # Nothing must be blocked here, so forget the table's recorded contents (``held``) and its damage.
             table.held, table.damaged = {}, None
 
     def follow(self, places: Mapping[str, NodeLocation], now: float) -> None:
@@ -193,7 +196,7 @@ class ReceiverPartitions:
         occupied_inodes = {location.inode for location in self._locations.values()}
         for inode in [table_inode for table_inode in self._tables if table_inode not in occupied_inodes]:
             self._tables.pop(inode).remove()
-        if self.cutting:
+        if self.cutting:  # a partition is active
             self.commit(self.prepare(self._installed.wanted, self._locations, now), now)
 
     def renew(self, seconds: float, now: float) -> float | None:
@@ -217,7 +220,7 @@ class ReceiverPartitions:
         Cheap unless another process has changed the ruleset.
         """
         problems = [
-            table.check(bool(self._lease_expiry))
+            table.check(alive=bool(self._lease_expiry))
             for inode, table in self._tables.items()
             if inode in self._installed.sets
         ]

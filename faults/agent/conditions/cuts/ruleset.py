@@ -53,7 +53,7 @@ def undo_table(record: Mapping[str, Any]) -> str | None:
 
 
 def batch(sets: Sets) -> bytes:
-    """Build the transaction that replaces the contents of all sets with ``sets``."""
+    """Build the transaction that replaces the contents of the partition table's sets with ``sets``."""
     commands = [nft.flush(TABLE, name, family=FAMILY) for name in SETS]
     for name, elements in sets.items():
         commands += nft.elements(TABLE, name, sorted(elements), family=FAMILY)
@@ -61,7 +61,7 @@ def batch(sets: Sets) -> bytes:
 
 
 def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
-    """Build the commands that create the sets, chain and rules.
+    """Build the commands that create the sets, chain and rules of a namespace's partition table.
 
     ``spare`` is a (client address, server port) pair that is never blocked.
     """
@@ -103,7 +103,7 @@ def _match_neighbor_discovery() -> list[bytes]:
         nft.same(register, bytes([nft.NFPROTO_IPV6])),
         nft.load_meta(nft.META_L4PROTO, register),
         nft.same(register, bytes([socket.IPPROTO_ICMPV6])),
-        nft.load_transport(0, 1, register),
+        nft.load_transport(offset=0, length=1, register=register),  # the ICMPv6 message type
         nft.between(register, bytes([_ROUTER_SOLICITATION]), bytes([_REDIRECT])),
     ]
 

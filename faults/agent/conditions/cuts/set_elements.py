@@ -24,7 +24,10 @@ _IPV4_PAIR_BYTES = 8
 
 
 def wanted_sets(wanted: DesiredPartitions, places: Mapping[str, NodeLocation]) -> dict[int, Sets]:
-    """Compute the set elements for each namespace, by inode. Raises as ``ReceiverPartitions.prepare``."""
+    """Compute the nftables set elements that enforce the partitions ``wanted``, by network namespace inode.
+
+    ``places`` holds the nodes' locations. Empty sets are omitted. Raises as ``ReceiverPartitions.prepare``.
+    """
     node_addresses = _addresses_by_node(places)
     sets_by_inode: dict[int, dict[str, set[bytes]]] = {}
     _add_full_cuts(wanted.blocks, wanted.cut, places, node_addresses, sets_by_inode)
@@ -47,9 +50,8 @@ def _add_full_cuts(
 
     ``blocks`` are groups of node names, and ``cut`` holds (sender, receiver) pairs of their indices.
     """
-    _reject_same_address(
-        blocks, dict.fromkeys(((from_block, to_block) for from_block, to_block in cut), True), node_addresses
-    )
+    is_cut = dict.fromkeys(((from_block, to_block) for from_block, to_block in cut), True)
+    _reject_same_address(blocks, is_cut, node_addresses)
     sender_blocks: dict[int, set[int]] = {}
     for from_block, to_block in cut:
         sender_blocks.setdefault(to_block, set()).add(from_block)
@@ -66,11 +68,11 @@ def _add_full_cuts(
                 continue
             sets = sets_by_inode.setdefault(location.inode, {})
             # In a node's own namespace, drop by source address. In a shared one, drop only its ports.
-            for set_name, elements in (
-                block_addresses
-                if location.own
-                else _port_elements(location, other_senders, locations, node_addresses)
-            ).items():
+            if location.own:
+                elements_by_set = block_addresses
+            else:
+                elements_by_set = _port_elements(location, other_senders, locations, node_addresses)
+            for set_name, elements in elements_by_set.items():
                 sets.setdefault(set_name, set()).update(elements)
 
 
@@ -80,20 +82,24 @@ def _add_port_cuts(
     addresses: Addresses,
     sets_by_inode: dict[int, dict[str, set[bytes]]],
 ) -> None:
-    """Add the set elements of the port-specific cuts to ``sets_by_inode``."""
+    """Add the nftables set elements of port-specific partitions to each receiver's sets in ``sets_by_inode``.
+
+    A block is a group of nodes. The ``to`` sets drop packets to the receiver's cut ports, and the ``from``
+    sets drop packets from the sender's cut ports.
+    """
     refuse_unknown(desired, locations)
     ports_by_pair: dict[tuple[int, int], frozenset[Hashable]] = {}
     for from_block, to_block, cut_ports in desired.port_cut:
-        ports_by_pair[from_block, to_block] = ports_by_pair.get((from_block, to_block), frozenset()) | set(
-            cut_ports
-        )
+        earlier_ports = ports_by_pair.get((from_block, to_block), frozenset())
+        ports_by_pair[from_block, to_block] = earlier_ports | set(cut_ports)
     _reject_same_address(desired.port_blocks, ports_by_pair, addresses)
     for from_block, to_block, cut_ports in desired.port_cut:
         senders = [locations[name] for name in desired.port_blocks[from_block]]
         for receiver in (locations[name] for name in desired.port_blocks[to_block]):
             receiver_ports = numbers(receiver.ports, cut_ports)
-            # Skip a receiver that has no network namespace now (``away``).
-            for sender in senders if not receiver.away else ():
+            if receiver.away:  # it has no network namespace now
+                continue
+            for sender in senders:
                 if sender is receiver:
                     continue
                 # Include the sender's link-local (``beside``) and the receiver's secondary addresses.
@@ -157,6 +163,7 @@ def _port_elements(
     nodes_at_address = sum(
         other.inode == receiver.inode and other.address == receiver.address for other in locations.values()
     )
+    # Also block the ports on which Seatrial's own reachability probes arrive at this address.
     ports = [*receiver.ports.values(), *probe_ports(nodes_at_address)]
     sets: dict[str, set[bytes]] = {}
     for sender in senders:

@@ -67,7 +67,7 @@ class PreparedTransaction:
         self.cuts = cuts
 
 
-_NOTHING = PreparedTransaction(b"", {name: {} for name in _REPLACED_SETS}, False)
+_NOTHING = PreparedTransaction(batch=b"", held={name: {} for name in _REPLACED_SETS}, cuts=False)
 
 
 class SwitchPartitions:
@@ -104,7 +104,7 @@ class SwitchPartitions:
     def prepare(
         self, wanted: DesiredPartitions, places: Mapping[str, LabLocation], now: float
     ) -> PreparedTransaction:
-        """Build the transaction that replaces all partitions.
+        """Build the nftables transaction that replaces all active partitions with ``wanted``.
 
         Raises KeyError for a node that is not in ``places`` and ValueError for an undeclared port.
         """
@@ -211,9 +211,10 @@ class SwitchPartitions:
         (FileNotFoundError if the table is missing, which ``check`` reports).
         """
         lapsed_at = self._lease_expiry if self._lease_expiry and self._lease_expiry < now else None
+        # The lease is the one element of the set ``alive``. The rules drop packets only until it times out.
         lease = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
         self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *lease])
-        self._generation += 1
+        self._generation += 1  # so that this commit is not taken for an external change
         self._lease_expiry = now + seconds
         return lapsed_at
 
@@ -238,7 +239,8 @@ class SwitchPartitions:
             return "the nftables rules for partitions were changed by another program"
         try:
             for name, description in _REPLACED_SETS.items():
-                if self._nft.contents(TABLE, name) != self._installed.held[name]:
+                committed = self._installed.held[name]
+                if self._nft.contents(TABLE, name) != committed:
                     return f"{description} was changed by another program"
             if self._lease_expiry and not self._nft.contents(TABLE, _ALIVE[0]):
                 return "the nftables lease element for the partitions is gone"
@@ -293,6 +295,7 @@ def _ruleset() -> list[bytes]:
         _drop_expressions(_CUT),
         _mark_expressions(_PORT_BLOCK),
     )
+    # The transport header has the source port at offset 0 and the destination port at 2.
     port_rules = (_drop_expressions(_TO, port_at=2), _drop_expressions(_FROM, port_at=0))
     return [
         nft.table(TABLE),

@@ -64,10 +64,12 @@ def encode_name(host: str) -> tuple[bytes, bytes]:
     except UnicodeError:
         encoded = b""
     labels = encoded.split(b".")
+    # DNS allows 63 bytes for a label and 253 for the whole name.
     if not all(1 <= len(label) <= 63 for label in labels) or len(encoded) > 253 or b" " in encoded:
         raise ValueError(f"{host!r} is not a valid host name")
     name = b"".join(bytes([len(label)]) + label.upper() for label in labels) + b"\0"
-    # A label length is at most 63, so it is never mistaken for a letter.
+    # 0xDF clears the lower-case bit, for the letters A to Z (0x41 to 0x5A). A label's length byte is at most
+    # 63, so it is never mistaken for a letter.
     mask = bytes(0xDF if 0x41 <= byte <= 0x5A else 0xFF for byte in name)
     return name, mask
 
@@ -87,9 +89,8 @@ class DnsDropTable(LeasedTable):
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
         if owner := self.foreign_owner():
             raise OSError(f"{self.where} already has an nftables table {TABLE} ({owner})")
-        self._undo_record = self._undo_record or self._undo.record_undo(
-            "names", inode=self.inode, agent=Owner.name
-        )
+        if not self._undo_record:
+            self._undo_record = self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
         self.unreported_since = current_time()
 
@@ -118,7 +119,10 @@ class DnsReconciler:
         self._now = 0.0
 
     def prepare(self, wanted: Any) -> dict[str, list[str]]:
-        """Validate the request. Raises LookupError for an unknown node, otherwise ValueError."""
+        """Validate the requested DNS failures, and return the failing host names of each affected node.
+
+        Raises LookupError for an unknown node, otherwise ValueError.
+        """
         hosts_by_node: dict[str, list[str]] = {}
         for name, hosts in (wanted or {}).items():
             if name not in self._nodes.all:
@@ -129,12 +133,15 @@ class DnsReconciler:
                     "processes"
                 )
             for host in hosts:
-                encode_name(host)
+                encode_name(host)  # only to reject an invalid name
             hosts_by_node[name] = sorted(set(hosts))
         return {name: hosts for name, hosts in hosts_by_node.items() if hosts}
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
-        """Make DNS resolution fail for exactly these host names."""
+        """Make DNS resolution fail for exactly the host names in ``prepared`` (by node).
+
+        ``since`` is the change's scheduled time, and ``done`` receives any errors.
+        """
         previous, self._desired = self._desired, dict(prepared)
         self._now = max(self._now, since)
         problems: list[str] = []
@@ -146,7 +153,7 @@ class DnsReconciler:
     def _is_damaged(self, name: str) -> bool:
         """Return whether the node has a table that another program has changed or removed."""
         table = self._tables.get(name)
-        return table is not None and table.check(False) is not None
+        return table is not None and table.check(alive=False) is not None
 
     def _reconcile(self, name: str) -> list[str]:
         """Reconcile a node's table with the desired state and return any problems."""
@@ -193,7 +200,7 @@ class DnsReconciler:
         for name, table in self._tables.items():
             self._report_drops(name)
             try:
-                reason = table.check(bool(self._lease_expiry))
+                reason = table.check(alive=bool(self._lease_expiry))
             except OSError as problem:
                 reason = f"the DNS failure rules cannot be read back: {problem}"
             if reason:
@@ -229,7 +236,10 @@ class DnsReconciler:
 
 
 def works() -> str | None:
-    """Try the rules in a temporary namespace; return None on success, otherwise the reason."""
+    """Test whether the kernel accepts the nftables rules for DNS failures; return None, or the error.
+
+    A forked child installs them in a temporary network namespace, and sends any error through a pipe.
+    """
     read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
@@ -251,7 +261,7 @@ def works() -> str | None:
 
 
 def undo_dns(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``names`` record, which has the namespace's ``inode`` and the owning ``agent``."""
+    """Remove the DNS failure table that an undo record names by namespace ``inode`` and owning ``agent``."""
     remove_from(int(record["inode"]), TABLE, _owner_comment(str(record["agent"])))
     return None
 
@@ -270,6 +280,7 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
         nft.chain(TABLE, _CHAIN, nft.HOOK_INPUT, _PRIORITY, family=FAMILY),
         _rule(_CHAIN, *unless_alive()),
     ]
+    # Send DNS responses (source port 53) to the chain that matches host names.
     for protocol in (_UDP, _TCP):
         match_protocol = (nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([protocol])))
         match_source_port = (nft.load_transport(0, 2, register), nft.same(register, _PORT))
@@ -277,7 +288,8 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
     for host in hosts:
         name, mask = encode_name(host)
         # The name may follow subdomain labels, and over TCP also the 2-byte length prefix.
-        for offset in range(_HEADER_BYTES, _HEADER_BYTES + 2 + _MAX_NAME_BYTES - len(name) + 1):
+        last_offset = _HEADER_BYTES + 2 + _MAX_NAME_BYTES - len(name)
+        for offset in range(_HEADER_BYTES, last_offset + 1):
             rules.append(_rule(_NAMES, *_match(offset, name + _NAME_SUFFIX, mask + _NAME_SUFFIX_MASK)))
     return rules
 
@@ -303,7 +315,10 @@ def _failed_chain() -> list[bytes]:
 
 
 def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
-    """Build expressions that drop a packet whose masked payload has ``value`` at ``offset``."""
+    """Build nftables expressions that match a packet whose masked payload has ``value`` at ``offset``.
+
+    The value is compared in chunks. A matching packet goes to the chain that drops it.
+    """
     expressions = []
     for start in range(0, len(value), _CHUNK_BYTES):
         chunk, chunk_mask = value[start : start + _CHUNK_BYTES], mask[start : start + _CHUNK_BYTES]

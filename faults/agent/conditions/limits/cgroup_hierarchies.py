@@ -44,11 +44,11 @@ class Hierarchy(NamedTuple):
         for line in lines:
             _, controller_names, group = line.split(":", 2)
             # The line of cgroup v2 lists no controllers.
-            if (
-                (not controller_names)
-                if self.version == 2
-                else bool(self.controllers & set(controller_names.split(",")))
-            ):
+            if self.version == 2:
+                is_this_hierarchy = not controller_names
+            else:
+                is_this_hierarchy = bool(self.controllers & set(controller_names.split(",")))
+            if is_this_hierarchy:
                 return self.folder(group.removesuffix(" (deleted)"))
         return None
 

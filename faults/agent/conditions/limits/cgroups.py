@@ -72,7 +72,7 @@ def missing_controller(controller: str) -> str | None:
 
 
 def works(controller: str) -> str | None:
-    """Try the controller on a temporary process; return None on success, otherwise the reason."""
+    """Test a cgroup controller on a temporary process; return None if it works, otherwise the reason."""
     hierarchy = with_controller(find(), controller)
     if hierarchy is None:
         return missing_controller(controller)
@@ -85,7 +85,7 @@ def works(controller: str) -> str | None:
     os.close(read_fd)
     group: Cgroup | None = None
     try:
-        group = Cgroup(hierarchy, Owner.name, "probe", [pid], lambda record: None)
+        group = Cgroup(hierarchy, Owner.name, node="probe", pids=[pid], note=lambda record: None)
         group.enable(controller)
         return None
     except (CgroupError, OSError) as problem:
@@ -103,8 +103,8 @@ class Cgroup:
     def __init__(self, tree: Hierarchy, owner: str, node: str, pids: Collection[int], note: Note) -> None:
         """Create a cgroup for a node in the hierarchy ``tree``, and move the processes ``pids`` into it.
 
-        ``owner`` becomes part of its name, and ``note`` writes its undo record. ``home`` is set to the cgroup
-        that most of the processes came from.
+        ``owner`` becomes part of its name, and ``note`` writes its undo record. ``was`` remembers where each
+        process came from, and ``home`` is the cgroup that most of them came from.
         """
         self.tree = tree
         self.was = {pid: (start_ticks(pid), group) for pid in pids if (group := tree.group_of(pid))}
@@ -131,14 +131,18 @@ class Cgroup:
 
     @property
     def record(self) -> dict[str, Any]:
-        """The undo record from which the cgroup can be removed if the agent dies."""
+        """The undo record from which the cgroup can be removed if the agent dies.
+
+        ``was`` maps pid → (start time, original cgroup). Processes that it does not list return to ``home``.
+        """
         former_cgroups = {str(pid): former for pid, former in self.was.items()}
         return {"folder": self.folder, "home": self.home, "was": former_cgroups}
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
         """Move the processes that ``find_pids`` lists into this cgroup, until no new ones appear.
 
-        Returns the pids that were outside it. ``self.was`` records the start times and original cgroups.
+        Returns the pids that were outside it. When the cgroup is removed, a process returns to its recorded
+        original cgroup (``self.was``) or, if it has no record, to the node's default one (``self.home``).
         """
         moved_pids: list[int] = []
         for _ in range(_PASSES):
@@ -152,8 +156,13 @@ class Cgroup:
             newcomers = {
                 pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in moved_pids
             }
-            # Undo moves unrecorded processes to ``home``, so record those that came from elsewhere.
-            if any(group != self.home and pid not in self.was for pid, (_, group) in newcomers.items()):
+            # The undo record must be rewritten only for a process that would return to the wrong cgroup.
+            default_cgroup, recorded_origins = self.home, self.was
+            needs_record = any(
+                origin != default_cgroup and pid not in recorded_origins
+                for pid, (_, origin) in newcomers.items()
+            )
+            if needs_record:
                 self.was |= newcomers
                 self._write_undo_record(self.record)
             for pid in outside:
@@ -177,7 +186,8 @@ class Cgroup:
             return
         ancestors = [self.tree.mount]
         for part in os.path.relpath(self._parent, self.tree.mount).split("/"):
-            ancestors += [os.path.join(ancestors[-1], part)] if part != "." else []
+            if part != ".":
+                ancestors.append(os.path.join(ancestors[-1], part))
         disabled = [
             ancestor
             for ancestor in ancestors
@@ -190,15 +200,12 @@ class Cgroup:
             for ancestor, enabled_controller in _enabled_controllers(other_cgroup)
             if enabled_controller == controller
         ]
+        # Record where the controller must be disabled again, before enabling it.
+        to_disable_later = [
+            [ancestor, controller] for ancestor in ancestors if ancestor in disabled or ancestor in shared
+        ]
         try:
-            _record_enabled_controllers(
-                self.folder,
-                [
-                    [ancestor, controller]
-                    for ancestor in ancestors
-                    if ancestor in disabled or ancestor in shared
-                ],
-            )
+            _record_enabled_controllers(self.folder, to_disable_later)
             for folder in disabled:
                 write(folder + "/cgroup.subtree_control", "+" + controller)
         except OSError as problem:
@@ -252,7 +259,7 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
             for pid, (started, original_cgroup) in record["was"].items():
                 if start_ticks(int(pid)) == started and int(pid) in processes(folder):
                     _move(int(pid), _nearest_existing(original_cgroup))
-            for _ in range(_PASSES):
+            for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
                 pids = processes(folder)
                 for pid in pids:
                     _move(pid, _nearest_existing(home))
@@ -271,7 +278,7 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
 
 
 def undo_group(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``group`` record: ``folder``, ``home``, ``was`` (pid → [started, original cgroup])."""
+    """Move the processes out of an undo record's cgroup and remove it; return an error or None."""
     return restore_and_remove(record, patience_s=_TIMEOUT_S)
 
 
@@ -299,7 +306,8 @@ def leftovers() -> list[str]:
 
 
 def remove_leftover(folder: str) -> str | None:
-    """Remove a cgroup listed by ``leftovers``; return an error message or None."""
+    """Remove an exited agent's cgroup; return an error message or None."""
+    # The processes' original cgroups (``was``) are unknown, so all of them move to the parent (``home``).
     record = {"folder": folder, "home": os.path.dirname(folder), "was": {}}
     return restore_and_remove(record, patience_s=_TIMEOUT_S)
 
@@ -307,7 +315,10 @@ def remove_leftover(folder: str) -> str | None:
 def _owner_has_exited(name: str) -> bool:
     """Return whether the agent named in a cgroup's name (``PID-STARTED``) has exited."""
     owner_match = re.match(r"(\d+)-(\d+)\.", name.removeprefix(PREFIX))
-    return owner_match is not None and start_ticks(int(owner_match[1])) != int(owner_match[2])
+    if owner_match is None:
+        return False
+    pid, started = int(owner_match[1]), int(owner_match[2])
+    return start_ticks(pid) != started  # the process is gone, or another one has its pid
 
 
 def _find_parent(hierarchy: Hierarchy, group: str, pids: set[int]) -> str:

@@ -39,7 +39,8 @@ class TmpfsShrinker:
                 done(None)
                 return
             try:
-                reconfigure(self._volume.folder, size=str((stats.f_blocks - stats.f_bfree) * stats.f_frsize))
+                used_bytes = (stats.f_blocks - stats.f_bfree) * stats.f_frsize
+                reconfigure(self._volume.folder, size=str(used_bytes))
             except OSError as problem:
                 if problem.errno != errno.EINVAL:  # EINVAL: usage grew meanwhile, so retry
                     done(f"{self._volume.folder} cannot be shrunk: {problem.strerror}")
@@ -70,7 +71,10 @@ class Ballast:
         self._pidfd = -1
 
     def fill(self, done: Done) -> None:
-        """Allocate all free space. If a fill is already running, call ``done`` immediately."""
+        """Fill the disk with a ballast file in a child process, then pass an error or None to ``done``.
+
+        If a fill is already running, call ``done`` immediately.
+        """
         if self._child:
             done(None)
             return

@@ -29,7 +29,7 @@ def device_of(folder: str) -> str:
             f"the data folder {folder} is on {file_system or 'a file system'} without a block device, so it "
             "cannot be throttled; put it on a disk (or an image on a loop device)"
         )
-    if os.path.exists(path + "/partition"):
+    if os.path.exists(path + "/partition"):  # in sysfs, a partition's parent folder is its disk
         return read(os.path.realpath(path) + "/../dev")
     return f"{os.major(device_number)}:{os.minor(device_number)}"
 
@@ -69,6 +69,7 @@ def is_throttled(group: Cgroup, device: str) -> bool:
 def speed_of(group: Cgroup, device: str) -> int | None:
     """Read the cgroup's write limit on the device, in bytes per second; None if unlimited."""
     rows = [row.split() for row in group.get(_WRITE).splitlines()]
+    # Each row is "major:minor bytes_per_second".
     return next((int(row[1]) for row in rows if row[0] == device), None)
 
 
@@ -83,12 +84,12 @@ def write_through(folder: str, on: bool) -> None:
 
 
 def undo_sync_mount(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``through`` record by remounting its ``path`` as ``async``; return an error or None."""
+    """Remount an undo record's ``path`` as ``async`` if it is still ``sync``; return an error or None."""
     path = str(record["path"])
     if mounted_at(path) is None or not writes_through(path):
         return None
     try:
-        write_through(path, False)
+        write_through(path, on=False)
     except CgroupError as problem:
         return str(problem)
     return None

@@ -88,16 +88,21 @@ class NodeLimits:
         processes joined) and ``disk_limit`` (bytes written per second).
         """
         cpu, memory, disk = self.group(CPU), self.group(MEMORY), self.group(IO)
-        size = _memory_limit(memory.folder) if memory else None
-        bounded = size is not None and size < _UNLIMITED
+        cgroup_limit = _memory_limit(memory.folder) if memory else None
+        memory_limit = None
+        if cgroup_limit is not None and cgroup_limit < _UNLIMITED:
+            memory_limit = cgroup_limit + sum(self._memory_at_join.values())
         return {
             "cpu_limit": _cpu_quota(cpu.folder) if cpu else None,
-            "memory_limit": (size or 0) + sum(self._memory_at_join.values()) if bounded else None,
+            "memory_limit": memory_limit,
             "disk_limit": disk_throttle.speed_of(disk, self._device) if disk and self._device else None,
         }
 
     def hold(self, wanted: Mapping[str, Any], pids: Pids) -> list[str]:
-        """Apply these limits, lift all others, and return any errors."""
+        """Apply the resource limits ``wanted`` to the node, lift all others, and return any errors.
+
+        ``pids`` is a function that lists the node's processes.
+        """
         problems = []
         previous, self.wanted = self.wanted, wanted
         for resource in RESOURCES:
@@ -195,9 +200,12 @@ class NodeLimits:
 
     def _enter(self, group: Cgroup, pids: Pids) -> None:
         """Move the node's new processes into a cgroup, and record the memory that they already use."""
-        for pid in group.enter(
-            lambda: [candidate for candidate in pids() if candidate not in self._misplaced_pids]
-        ):
+
+        def eligible_pids() -> list[int]:
+            """List the node's pids, except those that another program moved out of the cgroup."""
+            return [candidate for candidate in pids() if candidate not in self._misplaced_pids]
+
+        for pid in group.enter(eligible_pids):
             if MEMORY in group.tree.controllers:
                 self._memory_at_join[pid, start_ticks(pid)] = memory_of(pid)
         self._known_processes = {(pid, start_ticks(pid)) for pid in pids()}
@@ -215,16 +223,8 @@ class NodeLimits:
         """Set the CPU quota to ``cores``, or to the quota of an original cgroup if that is lower."""
         group = self.group(CPU)
         assert group
-        cores = min(
-            [
-                cores,
-                *(
-                    original_quota
-                    for folder in group.original_cgroups()
-                    if (original_quota := _cpu_quota(folder)) is not None
-                ),
-            ]
-        )
+        original_quotas = [_cpu_quota(folder) for folder in group.original_cgroups()]
+        cores = min([cores, *(limit for limit in original_quotas if limit is not None)])
         # The kernel has a minimum quota, so a very small limit needs a longer period.
         period = _PERIOD_US if cores * _PERIOD_US >= _MIN_QUOTA_US else _LONG_PERIOD_US
         quota = max(_MIN_QUOTA_US, int(cores * period))
@@ -258,23 +258,16 @@ class NodeLimits:
         is_v2 = group.tree.version == 2
         limit_file, swap_file = _MEMORY_FILES[group.tree.version]
         # Never exceed the limit of a cgroup that the processes came from.
-        size = min(
-            [
-                size,
-                *(
-                    original_limit
-                    for folder in group.original_cgroups()
-                    if (original_limit := _memory_limit(folder)) is not None
-                ),
-            ]
-        )
+        original_limits = [_memory_limit(folder) for folder in group.original_cgroups()]
+        size = min([size, *(limit for limit in original_limits if limit is not None)])
         # Forget processes that have exited. Each key is (pid, start time).
         self._memory_at_join = {
             process: used_bytes
             for process, used_bytes in self._memory_at_join.items()
             if start_ticks(process[0]) == process[1]
         }
-        remaining_limit = str(max(_MIN_MEMORY, size - sum(self._memory_at_join.values())) // _PAGE * _PAGE)
+        remaining_bytes = max(_MIN_MEMORY, size - sum(self._memory_at_join.values()))
+        remaining_limit = str(remaining_bytes // _PAGE * _PAGE)  # rounded down to whole pages
         if self._written_values.get("memory", {}).get(limit_file) == remaining_limit:
             return
         if not is_v2 and group.get(swap_file):
@@ -299,7 +292,7 @@ class NodeLimits:
             self._write_through_record = (
                 self._undo.record_undo("through", node=self.name, path=self._data_folder) or -1
             )
-            disk_throttle.write_through(self._data_folder, True)
+            disk_throttle.write_through(self._data_folder, on=True)
         disk_throttle.set_bandwidth(group, self._device, bytes_s)
 
     def _write(self, resource: str, group: Cgroup, values: Mapping[str, str]) -> None:
@@ -317,7 +310,7 @@ class NodeLimits:
         a recent list of the node's pids, and ``pids`` rescans them.
         """
         try:
-            if not self._groups:
+            if not self._groups:  # the node had no process when the limits were requested
                 for resource in RESOURCES:
                     if resource in self.wanted:
                         self._limit(resource, pids)
@@ -342,11 +335,13 @@ class NodeLimits:
         return []
 
     def missing(self) -> str | None:
-        """Describe a setting that was changed or removed externally, or return None."""
+        """Describe a part of the node's resource limits that was changed or removed externally, if any."""
         for resource, values in self._written_values.items():
-            group = self.group(RESOURCES[resource][0])
+            main_controller = RESOURCES[resource][0]
+            group = self.group(main_controller)
             for file, value in values.items():
-                if (actual := group.get(file) if group else "") != value:
+                actual = group.get(file) if group else ""
+                if actual != value:
                     return f"{group.folder if group else resource}/{file} is {actual or 'gone'}, not {value}"
         if self._misplaced_pids:
             return f"processes {sorted(set(self._misplaced_pids))} were moved out of their cgroup"
@@ -365,7 +360,8 @@ class NodeLimits:
 
     def _lift(self, resource: str) -> None:
         """Remove the limit on one resource. The processes stay in the cgroup."""
-        group = self.group(RESOURCES[resource][0])
+        main_controller = RESOURCES[resource][0]
+        group = self.group(main_controller)
         self._written_values.pop(resource, None)
         if resource == "memory":
             self._memory_at_join.clear()
@@ -373,9 +369,9 @@ class NodeLimits:
             device, self._device = self._device, None
             write_through_record, self._write_through_record = self._write_through_record, 0
             if group and device:
-                disk_throttle.set_bandwidth(group, device, None)
+                disk_throttle.set_bandwidth(group, device, bytes_s=None)
             if write_through_record and self._data_folder:
-                disk_throttle.write_through(self._data_folder, False)
+                disk_throttle.write_through(self._data_folder, on=False)
                 # The record number is -1 if the remount has no undo record.
                 self._undo.done(max(write_through_record, 0))
         elif group:

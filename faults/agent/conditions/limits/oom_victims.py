@@ -17,11 +17,9 @@ SLACK = 1.05
 def memory_of(pid: int) -> int:
     """Return a process's anonymous and shmem memory in bytes, as proportional set size (PSS)."""
     rollup = _read_sizes(f"/proc/{pid}/smaps_rollup")
-    return (
-        sum(rollup.get(field, 0) for field in ("Pss_Anon", "Pss_Shmem"))
-        if rollup
-        else _memory_upper_bound(pid)
-    )
+    if not rollup:
+        return _memory_upper_bound(pid)
+    return sum(rollup.get(field, 0) for field in ("Pss_Anon", "Pss_Shmem"))
 
 
 def choose_victims(pids: Iterable[int], size: int) -> list[int]:

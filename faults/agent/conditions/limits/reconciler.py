@@ -75,7 +75,7 @@ class LimitsReconciler:
             if resource in limits and (error := self.controller_error(controller)):
                 raise ValueError(f"{node.name}: {resource} cannot be limited: {error}; {_REMEDY}")
         if "disk_bytes_s" in limits or limits.get("disk_full"):
-            self._check_disk(node, "disk_bytes_s" in limits)
+            self._check_disk(node, throttled="disk_bytes_s" in limits)
         return {key: value for key, value in limits.items() if value}
 
     def controller_error(self, controller: str) -> str | None:
@@ -93,6 +93,7 @@ class LimitsReconciler:
         disk = node.spec.disk
         if node.spec.data is None:
             raise ValueError(f"{node.name} has no data folder")
+        # A ``slow`` disk is on a block device. Any other disk that the driver mounts is a tmpfs.
         if disk is not None and throttled and not disk["slow"]:
             raise ValueError(f"{node.name}: its data folder is in memory (tmpfs), which cannot be throttled")
         if disk is not None:
@@ -100,14 +101,14 @@ class LimitsReconciler:
         try:
             disk_throttle.require_mount_point(node.spec.data)
             if throttled:
-                disk_throttle.device_of(node.spec.data)
+                disk_throttle.device_of(node.spec.data)  # raises if the folder has no block device
         except (CgroupError, OSError) as problem:
             raise ValueError(f"{node.name}: {problem}") from None
 
     # --- applying limits
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
-        """Apply these limits and lift all others.
+        """Apply the resource limits in ``prepared`` (by node), and lift all others.
 
         Calls ``done`` when the disks are full and unused cgroups have been removed.
         """
@@ -144,6 +145,7 @@ class LimitsReconciler:
         if pending and now() < deadline:
             self._loop.after(_RETRY_DELAY_S, partial(self._settle, deadline, done))
             return
+        # Keep only the nodes that are still limited, or have a cgroup that awaits removal (``leaving``).
         self._node_limits = {
             name: limits
             for name, limits in self._node_limits.items()

@@ -76,9 +76,8 @@ class Usage:
     def _read_usage(self, name: str, pids: list[int]) -> dict[str, Any]:
         """Return a node's current CPU and memory use, with its limits."""
         limits = self._limits.node_limits(name)
-        cpu_cgroup, memory_cgroup = (
-            limits.group(controller) if limits else None for controller in (CPU, MEMORY)
-        )
+        cpu_cgroup = limits.group(CPU) if limits else None
+        memory_cgroup = limits.group(MEMORY) if limits else None
         cpuacct = limits.group(ACCOUNT) if limits else None
         return {
             "at": round(now(), 6),
@@ -101,15 +100,21 @@ class Usage:
 
 
 def _cpu_usage(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[str, Any]:
-    """Return the CPU seconds used and the cgroup's throttling statistics."""
+    """Return a node's CPU seconds used, and the throttling statistics of its CPU cgroup (``group``).
+
+    The CPU time comes from that cgroup, or else from the v1 ``cpuacct`` cgroup, or else from the processes.
+    ``cpu_of`` says whether a cgroup or the processes were the source.
+    """
     throttled_s = periods = None
     used_s = None
     if group:
         stat = table(f"{group.folder}/cpu.stat")
         periods = stat.get("nr_periods")
         # Cgroup v2 reports microseconds (``_usec``), and v1 nanoseconds.
-        throttled_s = stat["throttled_usec"] / 1e6 if "throttled_usec" in stat else None
-        throttled_s = stat["throttled_time"] / 1e9 if "throttled_time" in stat else throttled_s
+        if "throttled_time" in stat:
+            throttled_s = stat["throttled_time"] / 1e9
+        elif "throttled_usec" in stat:
+            throttled_s = stat["throttled_usec"] / 1e6
         used_s = stat["usage_usec"] / 1e6 if "usage_usec" in stat else None
     if cpuacct and used_s is None and cpuacct.get("cpuacct.usage"):
         used_s = int(cpuacct.get("cpuacct.usage")) / 1e9

@@ -82,6 +82,7 @@ class Volume:
         """
         if os.stat(self.folder).st_dev == os.stat(self._hidden_folder_fd).st_dev:
             raise OSError(errno.ENODEV, "the volume is not mounted")
+        # ``beneath`` is a /proc/self/fd link to the hidden folder, and "/." names the folder itself.
         wipe(f"{self.beneath}/.")
         copy(self.folder, self.beneath)
 
@@ -146,7 +147,7 @@ def _create_image(folder: str) -> int:
     """Create an unlinked file for a disk image in a folder, and return its descriptor."""
     try:
         return os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600)
-    except OSError:
+    except OSError:  # the file system may not support O_TMPFILE
         path = os.path.join(folder, f".image-{os.getpid()}")
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         os.unlink(path)
@@ -186,7 +187,7 @@ def _attach(image_fd: int, name: str) -> int:
                 return device_fd
             except OSError as problem:
                 os.close(device_fd)
-                if problem.errno != errno.EBUSY:
+                if problem.errno != errno.EBUSY:  # EBUSY: another process took the device first, so retry
                     raise
     finally:
         os.close(control_fd)

@@ -72,7 +72,11 @@ class WriteProbe:
         os.waitpid(self._child, 0)
 
     def _report(self, unfinished_reason: str) -> None:
-        """Report the child's timings. ``unfinished_reason`` is the reason to give if they are incomplete."""
+        """Read the test write's timestamps from the child process, and pass the disk's speed to the callback.
+
+        ``unfinished_reason`` is the reason (``why``) to give if timestamps are missing. ``bytes_s`` is the
+        speed including fsync, ``accepts_bytes_s`` excludes it, and ``most_bytes_s`` is an upper bound.
+        """
         reports: list[dict[str, Any]] = []
         with contextlib.suppress(BlockingIOError):
             reports = [json.loads(line) for line in os.read(self._result_fd, 1 << 16).splitlines()]
@@ -83,7 +87,8 @@ class WriteProbe:
         reason = error or (unfinished_reason if len(times) < expected_count else self._unmeasured_reason)
         max_speed = None
         # After a timeout, the write that has not returned still gives an upper bound on the speed.
-        if self._timed_bytes and not error and len(times) < 2 and self._timer is None:
+        timed_out = self._timer is None
+        if self._timed_bytes and not error and len(times) < 2 and timed_out:
             size, since = (self._timed_bytes, times[0]) if times else (self._untimed_bytes, self._started_at)
             max_speed = _speed(size, since, now())
         self._done(
@@ -129,7 +134,11 @@ def _speed(size: int, since: float, until: float) -> int:
 def _write_and_report(
     folder: str, untimed_bytes: int, timed_bytes: int, group: Cgroup | None, result_fd: int
 ) -> None:
-    """Write the data; send a timestamp after the first fsync, the second write and its fsync."""
+    """Make a test write in the forked child, from inside the node's cgroup ``group``, then exit.
+
+    A timestamp is sent to ``result_fd`` after the untimed bytes are synced, after the timed bytes are
+    written, and after those are synced.
+    """
 
     def report(error: str | None) -> None:
         os.write(result_fd, json.dumps({"at": now(), "why": error}).encode() + b"\n")
@@ -137,12 +146,13 @@ def _write_and_report(
     try:
         if group:
             group.admit(os.getpid())
-        fd, parts = _open_anonymous(folder), (os.urandom(untimed_bytes), os.urandom(timed_bytes))
-        _write_all(fd, parts[0])
+        fd = _open_anonymous(folder)
+        untimed_data, timed_data = os.urandom(untimed_bytes), os.urandom(timed_bytes)
+        _write_all(fd, untimed_data)
         os.fsync(fd)
         report(None)
         if timed_bytes:
-            _write_all(fd, parts[1])
+            _write_all(fd, timed_data)
             report(None)
             os.fsync(fd)
             report(None)

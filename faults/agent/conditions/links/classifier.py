@@ -105,6 +105,7 @@ class Rules:
             commands += nft.elements(TABLE, name, elements, family=self._hook.family)
         self._nft.commit(commands)
         self._sets = sets
+        # Track the kernel's ruleset generation, so that this commit is not taken for an external change.
         self._generation = self._nft.generation() if reinstall else self._generation + 1
         if reinstall:
             self._rules = self._nft.rules(TABLE, family=self._hook.family)
@@ -120,11 +121,15 @@ class Rules:
         if self._next_group + group_count > _LAST_GROUP:
             self._next_group = 1
         first_group, self._next_group = self._next_group, self._next_group + group_count
-        sets: Sets = (
-            {_NEEDS_WHOLE[0]: {_pack_u32(class_number): b"" for class_number in sorted(per_packet)}}
-            if self._hook.queue
-            else {}
-        )
+        sets: Sets = {}
+        if self._hook.queue:  # packets go to the delay engine
+            sets[_NEEDS_WHOLE[0]] = {_pack_u32(class_number): b"" for class_number in sorted(per_packet)}
+
+        def source_key(source: int | bytes) -> bytes:
+            """Encode a link's source: a group index, or a packed address if there are no groups."""
+            return _pack_u32(first_group + source) if isinstance(source, int) else source
+
+        # There is one pair of maps for each IP version. A map is given as (name, number).
         for _, _, address_size, _, _, group_map, class_map in _FAMILIES:
             if self._hook.grouped:
                 sets[group_map[0]] = {
@@ -133,10 +138,7 @@ class Rules:
                     if len(address) == address_size
                 }
             sets[class_map[0]] = {
-                # The source is a group index, or a packed address if there are no groups.
-                (_pack_u32(first_group + source) if isinstance(source, int) else source) + address: _pack_u32(
-                    class_number
-                )
+                source_key(source) + address: _pack_u32(class_number)
                 for (source, address), class_number in layout.classes.items()
                 if len(address) == address_size
             }
@@ -144,14 +146,14 @@ class Rules:
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``. Raises OSError."""
-        if self._lease_expiry and self._lease_expiry < now:
+        if self._lease_expiry and self._lease_expiry < now:  # it had lapsed, which ``check`` reports
             self._expired_at = self._lease_expiry
         self._lease_expiry = now + seconds
-        if self._sets is None:
+        if self._sets is None:  # no table is installed
             return
         flush = nft.flush(TABLE, _ALIVE[0], family=self._hook.family)
         self._nft.commit([flush, *self._lease_commands(now)])
-        self._generation += 1
+        self._generation += 1  # so that this commit is not taken for an external change
 
     def _lease_commands(self, now: float) -> list[bytes]:
         """Build the commands that fill the ``alive`` set for the rest of the lease, if any remains."""
@@ -208,9 +210,10 @@ class Rules:
 
     def remove(self) -> None:
         """Delete the table if it exists and belongs to this run. Raises OSError."""
-        if self._sets is None:
+        if self._sets is None:  # no table is installed
             return
         family = self._hook.family
+        # ``note`` is the table comment that identifies this run as the owner.
         if self._nft.table_comment(TABLE, family=family) == self._hook.note:
             self._nft.commit([nft.delete_table(TABLE, family=family)])
         self._sets = None
@@ -235,7 +238,7 @@ class Rules:
             nft.verdict(nft.ACCEPT),
         )
         commands.append(nft.rule(TABLE, _CHAIN, *accept_if_lease_expired, family=family))
-        if not hook.grouped:
+        if not hook.grouped:  # in a node's own namespace, loopback traffic is exempt
             interface_key = nft.META_IIF if hook.hook == nft.HOOK_PREROUTING else nft.META_OIF
             accept_loopback = (
                 nft.load_meta(interface_key, register),
@@ -243,7 +246,7 @@ class Rules:
                 nft.verdict(nft.ACCEPT),
             )
             commands.append(nft.rule(TABLE, _CHAIN, *accept_loopback, family=family))
-        if hook.queue:
+        if hook.queue:  # the delay engine is used, rather than netem
             commands += self._queue_commands()
         for ip_version in _FAMILIES:
             commands += self._classification_rules(*ip_version)
@@ -263,12 +266,9 @@ class Rules:
 
         A packet's class is looked up by its source (a group's mark, or else an address) and its destination.
         """
-        hook, family, mark_type, source_register = (
-            self._hook,
-            self._hook.family,
-            (nft.TYPE_MARK, 4),
-            nft.REG32_00,
-        )
+        hook, family = self._hook, self._hook.family
+        mark_type = (nft.TYPE_MARK, 4)  # a data type and its size in bytes
+        source_register = nft.REG32_00
         match_protocol = (
             nft.load_meta(nft.META_PROTOCOL, source_register),
             nft.same(source_register, struct.pack(">H", ether_type)),
@@ -287,13 +287,12 @@ class Rules:
             ]
             load_source = nft.load_mark(source_register)
         else:
-            source_type, destination_register = (
-                (address_type, address_size),
-                source_register + address_size // 4,
-            )
+            source_type = (address_type, address_size)
+            destination_register = source_register + address_size // 4  # a register holds 4 bytes
             load_source = nft.load_network(source_offset, address_size, source_register)
         # The type of a concatenation, as the nft program numbers it.
         key_type = (source_type[0] << 6 | address_type, source_type[1] + address_size)
+        # The delay engine (``hook.queue``) reads the class from the packet's mark, and HTB from its priority.
         assign_class = (
             load_source,
             nft.load_network(destination_offset, address_size, destination_register),

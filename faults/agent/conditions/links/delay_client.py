@@ -40,12 +40,15 @@ class DelayEngineClient:
         loop.when_readable(self._pidfd, self._on_exit)
 
     def open(self, key: str, namespace: int, opened: Opened) -> None:
-        """Serve the queues of a network namespace (an open descriptor)."""
+        """Ask the delay engine to serve the NFQUEUE queues of a network namespace, given by descriptor.
+
+        ``key`` names the namespace in later requests. ``opened`` receives an error message or None.
+        """
         self._open_callbacks[key] = opened
         self._send({"open": key}, [namespace])
 
     def shut(self, key: str) -> None:
-        """Stop serving a namespace and release its queued packets immediately."""
+        """Ask the delay engine to stop serving the namespace ``key`` and to release its packets at once."""
         self._send({"shut": key})
 
     def classes(self, new: Mapping[int, Impairment]) -> None:

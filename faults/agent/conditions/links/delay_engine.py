@@ -94,14 +94,16 @@ class PacketEngine:
         self._next_check = 0.0
 
     def run(self) -> None:
-        """Work until the agent's end of the socket is closed."""
+        """Queue and release packets until the agent closes the control socket, then release all of them."""
         control, scheduled = self._control, self._scheduled
         self._poll.register(control, select.EPOLLIN)
         while True:
             self._release(now() + _EARLY_S)
             timeout_s = _CHECK_INTERVAL_S
             if scheduled:
-                timeout_s = min(timeout_s, scheduled[0][0] - now())
+                next_release_at = scheduled[0][0]
+                timeout_s = min(timeout_s, next_release_at - now())
+            # Wait with select(), because epoll's timeout has only millisecond resolution.
             select.select([self._poll], (), (), max(0.0, timeout_s))
             ready = [fd for fd, _ in self._poll.poll(0)]
             if control.fileno() in ready and not self._read_commands():
@@ -127,9 +129,9 @@ class PacketEngine:
             if model is None:
                 self._read_commands()  # the command that adds this class may still be unread
                 model = self._models.get(packet.mark)
-            if model is None:  # its class has been removed
+            if model is None:  # its class has been removed, so release it at once
                 self._schedule(0.0, namespace, queue, queue.accept(packet))
-            elif queue.number == BULK:
+            elif queue.number == BULK:  # the queue for classes without per-packet decisions
                 self._schedule_packet(namespace, queue, packet, model)
             else:
                 self._impair_copies(namespace, queue, packet, model)
@@ -202,6 +204,7 @@ class PacketEngine:
             self._handle_command(json.loads(data), fds)
 
     def _handle_command(self, command: dict[str, Any], fds: list[int]) -> None:
+        """Execute an agent's command: add or remove traffic classes, open or close a namespace, or ping."""
         if "classes" in command:
             for class_id, impairment in command["classes"]:
                 self._models[class_id] = PacketModel(Impairment(*impairment), self._random.random)
@@ -247,7 +250,7 @@ class PacketEngine:
                 namespace.verdicts[packet_queue].append(verdict)
         self._scheduled[:] = [entry for entry in self._scheduled if entry[2] is not namespace]
         heapq.heapify(self._scheduled)
-        self._release(0.0)
+        self._release(0.0)  # send the collected verdicts, without releasing other packets early
         del self._namespaces[key]
         for queue in namespace.queues:
             self._poll.unregister(queue)
@@ -270,7 +273,9 @@ class PacketEngine:
 
 def _link_addresses(ip_header: bytes) -> bytes:
     """Return a packet's source and destination addresses, which identify its link."""
-    return ip_header[8:40] if ip_header[:1] and ip_header[0] >> 4 == 6 else ip_header[12:20]  # IPv6, or IPv4
+    if ip_header[:1] and ip_header[0] >> 4 == 6:  # the first four bits are the IP version
+        return ip_header[8:40]
+    return ip_header[12:20]
 
 
 def start() -> tuple[int, socket.socket]:
@@ -292,7 +297,7 @@ def _run_child(control: socket.socket, parent_pid: int) -> NoReturn:
     exit_code = 1
     try:
         syscalls.die_with_parent(signal.SIGKILL)
-        if os.getppid() != parent_pid:
+        if os.getppid() != parent_pid:  # the agent died before that call
             os._exit(1)
         signal.set_wakeup_fd(-1)
         for signum in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
@@ -302,7 +307,7 @@ def _run_child(control: socket.socket, parent_pid: int) -> NoReturn:
         scheduling_priority.raise_priority()
         # The engine creates no reference cycles, and a GC pause would delay packets.
         gc.disable()
-        ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)
+        ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)  # 1 ns, so that packets are released on time
         PacketEngine(control).run()
         exit_code = 0
     except BaseException:

@@ -59,6 +59,7 @@ class Links(NamedTuple):
     @property
     def names(self) -> list[str]:
         """The nodes at either end of a shaped link, each once."""
+        # Each link starts with the indices of its sending and receiving groups of nodes (blocks).
         used_blocks = {block for link in self.shaped for block in link[:2]}
         return list(dict.fromkeys(name for block in sorted(used_blocks) for name in self.blocks[block]))
 
@@ -73,14 +74,11 @@ def read_links(raw: Mapping[str, Any] | None) -> Links:
         if not (0 <= from_block < len(blocks) and 0 <= to_block < len(blocks)):
             raise ValueError("a link condition refers to a node group that is not in 'blocks'")
         shaped.append((int(from_block), int(to_block), _parse_impairment(fields)))
-    return Links(
-        blocks,
-        [
-            (from_block, to_block, impairment)
-            for from_block, to_block, impairment in shaped
-            if any(impairment)
-        ],
-    )
+    # An impairment whose fields are all 0 has no effect.
+    effective = [
+        (from_block, to_block, impairment) for from_block, to_block, impairment in shaped if any(impairment)
+    ]
+    return Links(blocks, effective)
 
 
 def _parse_impairment(fields: Mapping[str, Any]) -> Impairment:
@@ -136,7 +134,8 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
             group = group_numbers.setdefault((from_block, owner), len(group_numbers))
             for name in [owner] if owner else links.blocks[from_block]:
                 groups.update(dict.fromkeys(addresses(name), group))
-            class_number = number((condition, owner if condition.rate_bit_s else ""))
+            reserved_for = owner if condition.rate_bit_s else ""
+            class_number = number((condition, reserved_for))
             for target in links.blocks[to_block]:
                 classes.update({(group, address): class_number for address in addresses(target)})
     return Layout(groups, classes)
@@ -154,11 +153,16 @@ def lay_out_of(
     for from_block, to_block, condition in links.shaped:
         sources, targets = links.blocks[from_block], links.blocks[to_block]
         # Restrict the local end of the link to ``own``: the sources when sending, otherwise the targets.
-        for source in [name for name in sources if name in own] if sending else sources:
-            for target in targets if sending else [name for name in targets if name in own]:
+        if sending:
+            sources = [name for name in sources if name in own]
+        else:
+            targets = [name for name in targets if name in own]
+        for source in sources:
+            for target in targets:
                 if source == target:
                     continue
-                class_number = number((condition, target if sending and condition.rate_bit_s else ""))
+                reserved_for = target if sending and condition.rate_bit_s else ""
+                class_number = number((condition, reserved_for))
                 for from_address in addresses(source):
                     # Packed addresses of equal length have the same IP version.
                     classes.update(
@@ -172,7 +176,7 @@ def lay_out_of(
 
 
 def pack(addresses: Iterable[str]) -> list[bytes]:
-    """Pack IP addresses into 4 or 16 bytes each. Raises OSError for an invalid address."""
+    """Pack IP addresses, without any ``%zone``, into 4 or 16 bytes each. Raises OSError if one is invalid."""
     return [
         socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address.partition("%")[0])
         for address in addresses
@@ -212,7 +216,8 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
         if any(condition[:6]):  # any impairment except the rate needs a netem
             netems_by_block.setdefault(interface_block, []).append((condition, class_count))
     for block, netems in netems_by_block.items():
-        if any(impairment.duplicate for impairment, _ in netems) and (len(netems) > 1 or netems[0][1] > 1):
+        has_several_netems = len(netems) > 1 or any(count > 1 for _, count in netems)
+        if has_several_netems and any(impairment.duplicate for impairment, _ in netems):
             raise ValueError(
                 "this kernel's netem cannot combine packet duplication with other link faults on one "
                 f"interface: {', '.join(links.blocks[block])}"

@@ -61,6 +61,7 @@ class LabInterfaces:
         assert isinstance(node.place, LabLocation)
         node_index = node.place.index
         if node_index not in self._interface_by_node:
+            # Refresh the cache. The interface that leads to node i is named "v{i}".
             self._interface_by_node = {
                 int(name[1:]): interface_index
                 for interface_index, name in socket.if_nameindex()
@@ -92,7 +93,13 @@ def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) 
     NFQUEUE rule, and ``note`` the table's ownership comment.
     """
     if ground.central:
-        return NetfilterHook(ground.family, nft.HOOK_FORWARD, 1, queue, True, note)
+        return NetfilterHook(
+            ground.family, nft.HOOK_FORWARD, priority=1, queue=queue, grouped=True, note=note
+        )
     if netem:
-        return NetfilterHook(ground.family, nft.HOOK_POSTROUTING, _MANGLE, "", False, note)
-    return NetfilterHook(ground.family, nft.HOOK_PREROUTING, _RAW - 10, queue, False, note)
+        return NetfilterHook(
+            ground.family, nft.HOOK_POSTROUTING, priority=_MANGLE, queue="", grouped=False, note=note
+        )
+    return NetfilterHook(
+        ground.family, nft.HOOK_PREROUTING, priority=_RAW - 10, queue=queue, grouped=False, note=note
+    )

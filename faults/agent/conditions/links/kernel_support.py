@@ -56,17 +56,19 @@ class _ProbeThread(threading.Thread):
     """A thread that runs all probes in a network namespace that ends with the thread."""
 
     def run(self) -> None:
+        """Probe traffic shaping support in a new network namespace, and store the result in ``found``."""
         try:
             unshare(CLONE_NEWNET)
         except OSError as problem:
             error = f"cannot create a network namespace: {problem}"
-            self.found = ShapingSupport(error, error, error, "")
+            self.found = ShapingSupport(netem=error, htb=error, nfqueue=error, queue="")
         else:
             self.found = _probe_all()
 
 
 @cache
 def _probe_thread() -> _ProbeThread:
+    """Return the thread that probes traffic shaping support, starting it at the first call."""
     probe = _ProbeThread()
     probe.start()
     return probe
@@ -87,6 +89,7 @@ def shaping_support() -> ShapingSupport:
 def _probe_all() -> ShapingSupport:
     """Try NFQUEUE, netem and HTB in the current network namespace."""
     queue_kind, nfqueue_error = "", ""
+    # Prefer the nftables ``queue`` expression, and fall back to the iptables NFQUEUE target.
     for kind in ("native", "target"):
         nfqueue_error = _probe_error(lambda kind=kind: _probe_nfqueue(kind))  # type: ignore[misc]
         if not nfqueue_error:
@@ -98,7 +101,7 @@ def _probe_all() -> ShapingSupport:
         htb_error,
         nfqueue_error,
         queue_kind,
-        not netem_error and not htb_error and can_mix_duplication(),
+        mixes=not netem_error and not htb_error and can_mix_duplication(),
     )
 
 
@@ -123,6 +126,7 @@ def _try_qdiscs(condition: Impairment) -> None:
     """Install and remove the qdiscs for an impairment on loopback. Raises OSError."""
     trees = QdiscTrees()
     try:
+        # Add class 1. ``add`` is a generator, which does its work only when iterated.
         for _ in trees.add({_LOOPBACK: {1: condition}}):
             pass
     finally:
@@ -132,9 +136,9 @@ def _try_qdiscs(condition: Impairment) -> None:
 
 def _probe_nfqueue(kind: str) -> None:
     """Try a queue rule of this kind, an NFQUEUE queue and raw sockets. Raises OSError."""
-    rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, 1, kind, True))
+    rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, priority=1, queue=kind, grouped=True))
     try:
-        rules.commit(Layout({}, {}), frozenset(), 0.0)
+        rules.commit(Layout(groups={}, classes={}), whole=frozenset(), now=0.0)
         Queue(BULK).close()
         Sender().close()
     finally:

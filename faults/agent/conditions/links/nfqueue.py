@@ -45,7 +45,7 @@ class Queue:
         self._last_id = 0
         self._netlink = Netlink(_NETLINK_NETFILTER, _BUFFER)
         self._buffer = bytearray(_MAX_PACKET_BYTES + 1024)
-        bulk = number == BULK
+        bulk = number == BULK  # this queue copies only headers, and leaves GSO packets unsegmented
         try:
             self._netlink.socket.setsockopt(_SOL_NETLINK, _NETLINK_NO_ENOBUFS, 1)
             for body in (
@@ -93,7 +93,7 @@ class Queue:
             elif attribute_type == _NFQA_PAYLOAD:
                 data = bytes(buffer[offset + 4 : offset + attribute_size])
             offset += (attribute_size + 3) & ~3  # attributes are aligned to 4 bytes
-        (packet_id,) = unpack(">I", buffer, 24)
+        (packet_id,) = unpack(">I", buffer, 24)  # the first field of NFQA_PACKET_HDR
         self.lost += (packet_id - self._last_id - 1) & _U32_MASK  # dropped packets leave gaps in the IDs
         self._last_id = packet_id
         return Packet(packet_id, mark, original_size or len(data), data)
@@ -173,5 +173,6 @@ def _message(queue: int, kind: int, body: bytes, flags: int) -> bytes:
 
 def _verdict(queue: int, code: int) -> bytes:
     """Encode a verdict that clears the class mark, without the trailing four-byte packet ID."""
+    # Attribute 2 is NFQA_VERDICT_HDR: the verdict, then a placeholder for the packet ID, which is cut off.
     body = attr(_NFQA_MARK, bytes(4)) + attr(2, struct.pack(">II", code, 0))
     return _message(queue, _VERDICT, body, REQUEST)[:-4]

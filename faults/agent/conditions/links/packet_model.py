@@ -61,6 +61,7 @@ class PacketModel:
         """
         sent_at = now
         if self._rate:
+            # The link transmits one packet at a time, so wait until it has sent the earlier ones.
             sent_at = max(now, self._idle_at.get(link, 0.0))
             if sent_at - now > self._backlog_s:
                 return None
@@ -68,7 +69,7 @@ class PacketModel:
             self._idle_at[link] = sent_at
         if self._reorder and self._random() < self._reorder:
             return sent_at  # skip the delay, so that it overtakes earlier packets
-        if self._jitter_s:
+        if self._jitter_s:  # uniform within ± the jitter
             return sent_at + max(0.0, self._delay_s + self._jitter_s * (2 * self._random() - 1))
         return sent_at + self._delay_s
 

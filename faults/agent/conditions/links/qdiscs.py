@@ -66,6 +66,7 @@ class QdiscTrees:
     def conflict(self, links: Collection[int]) -> str | None:
         """Return an error message if an interface has a foreign, non-default root qdisc, else None."""
         for qdisc in netlink.list_qdiscs(self._netlink):
+            # The kernel's default root qdisc has handle 0. ``link`` is an interface index.
             is_foreign = (
                 qdisc.parent == netlink.TC_ROOT and qdisc.handle and qdisc.link not in self._installed
             )
@@ -84,7 +85,7 @@ class QdiscTrees:
         Raises OSError with the kernel's reason; classes created before the error remain.
         """
         for link, classes in wanted.items():
-            installed = self._installed.get(link)
+            installed = self._installed.get(link)  # None if the interface has no HTB root qdisc yet
             missing = {
                 class_number: impairment
                 for class_number, impairment in classes.items()
@@ -182,6 +183,7 @@ def can_mix_duplication() -> bool:
     """Test on loopback whether a duplicating netem may share an interface with another netem."""
     trees = QdiscTrees()
     try:
+        # Add two classes to interface 1 (loopback). ``add`` is a generator, which works only when iterated.
         for _ in trees.add({1: {1: Impairment(delay_s=0.001), 2: Impairment(duplicate=0.1)}}):
             pass
     except OSError:
@@ -244,6 +246,8 @@ def _class_options(rate_bit_s: float) -> bytes:
     bytes_s = max(1, bytes_s)
     burst_bytes = max(_MIN_BURST_BYTES, bytes_s * _BURST_S)
     burst_ticks = min(_U32_MAX, int(burst_bytes / bytes_s * 1e9 / _TICK_NS))
+    # struct tc_htb_opt: a struct tc_ratespec each for the rate and the ceiling, their two burst sizes, the
+    # quantum, the level and the priority. The rate is repeated in 64 bits, because 32 may not be enough.
     rate_spec = struct.pack("=BBHhHI", 0, _ETHERNET, 0, 0, 0, min(bytes_s, _U32_MAX))
     options = rate_spec + rate_spec + struct.pack("=5I", burst_ticks, burst_ticks, _QUANTUM, 0, 0)
     rate_64 = struct.pack("=Q", bytes_s)

@@ -107,7 +107,10 @@ class LinksReconciler:
         return choose_hook(self._interfaces, netem=self._uses_netem, queue=queue, note=self._owner_comment)
 
     def prepare(self, wanted: Any) -> Links:
-        """Validate the impairments and open the affected namespaces; see ``Reconciler.prepare``."""
+        """Parse and validate the requested link impairments, and open the namespaces that they affect.
+
+        The delay engine is started if netem cannot be used. Raises LookupError or ValueError.
+        """
         links = read_links(wanted)
         if not links.shaped:
             return links
@@ -145,6 +148,7 @@ class LinksReconciler:
 
     def _require_unowned(self, names: list[str], shaped: ShapedNamespace) -> None:
         """Raise ValueError if a table or root qdisc that this run did not create is in the way."""
+        # ``rules`` is the namespace's nftables table, and ``trees`` its qdiscs (None without netem).
         error = shaped.rules.conflict()
         if shaped.trees is not None and not error:
             interfaces = {
@@ -223,7 +227,8 @@ class LinksReconciler:
                 }
             )
         for shaped, layout in layouts:
-            if not (rebuild or layout != shaped.layout):
+            is_outdated = rebuild or layout != shaped.layout
+            if not is_outdated:
                 continue
             classes = {
                 class_number: impairments[class_number] for class_number in set(layout.classes.values())
@@ -232,6 +237,7 @@ class LinksReconciler:
                 if classes:
                     if error := shaped.rules.conflict():
                         raise OSError(error)
+                    # Only netem needs classes on the interfaces (qdisc ``trees``). The delay engine does not.
                     classes_by_interface = (
                         self._classes_by_interface(shaped, classes) if shaped.trees is not None else {}
                     )
@@ -244,8 +250,9 @@ class LinksReconciler:
             yield
         for key, number in previous_numbers.items():
             if key not in self._class_numbers:
-                # key[0] is the class's impairment, which bounds how long a packet can stay queued.
-                self._draining[number] = now() + key[0].longest_s + _SETTLE_S
+                # The class's impairment bounds how long a packet can stay queued.
+                old_impairment, _owner = key
+                self._draining[number] = now() + old_impairment.longest_s + _SETTLE_S
         self._release_idle()
         self._finished.append((done, problems))
         self._run_callbacks()
@@ -297,6 +304,7 @@ class LinksReconciler:
         self, shaped: ShapedNamespace, classes: Mapping[int, Impairment]
     ) -> dict[int, dict[int, Impairment]]:
         """Return the traffic classes that each interface needs, by interface index."""
+        # In a node's own namespace, every interface needs every class.
         if not self._interfaces.central:
             interfaces = {
                 interface.link
@@ -304,6 +312,7 @@ class LinksReconciler:
                 for interface in self._interfaces.ends(self._nodes[name])
             }
             return {link: dict(classes) for link in interfaces}
+        # In the namespace that routes all nodes, an interface needs the classes of the links into its node.
         impairments: dict[int, dict[int, Impairment]] = {}
         for from_block, to_block, condition in self._links.shaped:
             # A rate limit has one class for each sender. Other impairments share one, without an owner.
@@ -337,7 +346,7 @@ class LinksReconciler:
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
             self._release_idle(float("inf"))
             # Keep only the numbers of the previous and the current classes.
-            used -= used - {*previous_numbers.values(), *self._class_numbers.values()}
+            used &= {*previous_numbers.values(), *self._class_numbers.values()}
         while self._next_class in used:
             self._next_class = self._next_class % LAST_CLASS + 1
         return self._next_class
@@ -356,6 +365,7 @@ class LinksReconciler:
         if inode not in self._namespaces:
             shaped = ShapedNamespace(namespace, self._hook, netem=self._uses_netem, undo=self._undo)
             shaped.names = [name]
+            # The new table gets the rest of the current lease, or a default lease if none is running.
             remaining_s = self._lease_expiry - now()
             shaped.rules.renew(remaining_s if remaining_s > 0 else _FIRST_LEASE_S, now())
             self._namespaces[inode] = shaped
@@ -365,7 +375,9 @@ class LinksReconciler:
     def _namespace_fd(self, name: str) -> int:
         """Return the descriptor of the namespace in which a node's links are shaped; -1 if it has none."""
         node = self._nodes[name]
-        return self._interfaces.ends(node)[0].namespace if self._interfaces.central else node.place.namespace
+        if self._interfaces.central:  # one namespace routes all nodes' traffic
+            return self._interfaces.ends(node)[0].namespace
+        return node.place.namespace
 
     def _serve(self, shaped: ShapedNamespace) -> None:
         """Have the delay engine serve the NFQUEUE queues of a network namespace."""
@@ -397,13 +409,14 @@ class LinksReconciler:
             self._engine.forget(expired)
         for shaped in self._namespaces.values():
             shaped.drop(expired)
-        for shaped in [
-            namespace for namespace in self._namespaces.values() if namespace.idle and not self._draining
-        ]:
-            if self._interfaces.central:
-                shaped.remove_if_idle()
-            else:
-                self._release_namespace(shaped)
+        if not self._draining:
+            idle_namespaces = [namespace for namespace in self._namespaces.values() if namespace.idle]
+            for shaped in idle_namespaces:
+                # The namespace that routes all nodes (``central``) loses only its table, and stays open.
+                if self._interfaces.central:
+                    shaped.remove_if_idle()
+                else:
+                    self._release_namespace(shaped)
         if self._timer:
             self._timer.cancel()
         self._timer = (
@@ -432,9 +445,10 @@ class LinksReconciler:
         if not self._namespaces or self._interfaces.central:
             return
         occupied_inodes = {node.place.inode for node in self._nodes.values()}
-        for shaped in [
+        vacated = [
             namespace for namespace in self._namespaces.values() if namespace.inode not in occupied_inodes
-        ]:
+        ]
+        for shaped in vacated:
             self._release_namespace(shaped)
         if self._links.shaped:
             self._apply(self._save_errors, rebuild=False)
@@ -444,7 +458,10 @@ class LinksReconciler:
         self._update_errors = problems
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
-        """Report engine failures and modified rules or qdiscs; see ``Reconciler.find_drift``."""
+        """Describe failed updates, delay engine failures and modified rules or qdiscs, by node name.
+
+        The key None stands for the whole host.
+        """
         drift: dict[str | None, str] = {None: "; ".join(self._update_errors)} if self._update_errors else {}
         if self._engine and (error := self._engine.check(now)):
             drift[None] = error
@@ -465,7 +482,7 @@ class LinksReconciler:
                 shaped.rules.renew(seconds, now)
 
     def capabilities(self) -> Mapping[str, Any]:
-        """Report support for netem, HTB and NFQUEUE, and the chosen mechanism (empty if none)."""
+        """Report netem, HTB and NFQUEUE as True or an error, and the chosen mechanism (empty if none)."""
         support = kernel_support.shaping_support()
         errors = {"netem": support.netem, "htb": support.htb, "nfqueue": support.nfqueue}
         return {**{name: error or True for name, error in errors.items()}, "links": support.mechanism}

@@ -49,6 +49,7 @@ class ShapedNamespace:
         """Write an undo record for the table and these interfaces' root qdiscs. Raises OSError."""
         if self._undo is None:
             return
+        # The first record is needed even without interfaces, because it also covers the table.
         unrecorded_links = set(links) - set().union(*self._links_by_record.values())
         if unrecorded_links or not self._links_by_record:
             record_number = self._undo.record_undo(
@@ -62,8 +63,9 @@ class ShapedNamespace:
 
     def add_classes(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
         """Create missing classes (by interface and number), yielding between batches. Raises OSError."""
-        if self.trees is None:
+        if self.trees is None:  # without netem there are no qdiscs
             return
+        # Interfaces whose qdiscs another program has changed are rebuilt from scratch.
         damaged = self.trees.check()
         if damaged:
             self.trees.remove(damaged)
@@ -88,9 +90,11 @@ class ShapedNamespace:
         if not layout.classes and not self.rules.is_installed:
             self.layout = layout
             return
+        # With netem (qdisc ``trees``), the table selects a class by its tc handle. The delay engine uses
+        # class numbers, and needs whole packets for the classes that make per-packet decisions.
         if self.trees is not None:
             handles = {key: class_of(number) for key, number in layout.classes.items()}
-            self.rules.commit(Layout(layout.groups, handles), frozenset(), now)
+            self.rules.commit(Layout(layout.groups, handles), whole=frozenset(), now=now)
         else:
             per_packet = frozenset(number for number, impairment in classes.items() if impairment.per_packet)
             self.rules.commit(layout, per_packet, now)
@@ -113,7 +117,7 @@ class ShapedNamespace:
                 self.trees.remove([link for link in self.trees.links if not self.trees.classes(link)])
 
     def remove_if_idle(self) -> None:
-        """Remove the table once no link is shaped and all queues have drained."""
+        """Remove the nftables table, ignoring errors. The caller must have checked that it is idle."""
         with contextlib.suppress(OSError):
             self.rules.remove()
 

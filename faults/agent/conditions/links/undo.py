@@ -14,7 +14,10 @@ from faults.agent.kernel.netlink import Netlink
 
 
 def undo_shape(record: Mapping[str, Any]) -> str | None:
-    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``links`` (indices).
+    """Remove the traffic shaping table and root qdiscs that an undo record describes.
+
+    The record has the namespace's inode (``netns``), the table's ownership comment (``note``) and ``family``,
+    and the interface indices (``links``).
 
     Returns None on success, otherwise a description of what remains. Namespace inodes are reused, so if the
     table has another owner's comment, the root qdiscs are treated as that owner's too.

@@ -49,7 +49,7 @@ class SyscallReconciler:
         host.nodes.interceptor.on_close = self._on_close
 
     def prepare(self, wanted: Any) -> dict[str, list[_Rule]]:
-        """Parse the rules. Raises ValueError or LookupError."""
+        """Parse each node's crash points and fsync faults. Raises ValueError or LookupError."""
         return {
             name: [self._parse_rule(name, raw) for raw in rules] for name, rules in (wanted or {}).items()
         }
@@ -65,13 +65,15 @@ class SyscallReconciler:
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
         elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.found:
             raise ValueError(f"{name} was not started with system call interception")
-        nth_delay_and_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
+        nth, delay_s, rule_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
         rule = _Rule(
-            raw["do"],
-            raw.get("call", "fsync"),
-            str(raw.get("files", "*")),
-            *nth_delay_and_id,
-            str(raw.get("text", "")),
+            do=raw["do"],
+            call=raw.get("call", "fsync"),
+            files=str(raw.get("files", "*")),
+            nth=nth,
+            delay_s=delay_s,
+            id=rule_id,
+            text=str(raw.get("text", "")),
         )
         if (
             rule.do not in (*_CRASHES, *_EFFECTS)
@@ -84,7 +86,10 @@ class SyscallReconciler:
         return rule
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
-        """Replace the rules, and release the calls that ended rules were holding."""
+        """Replace the active crash points and fsync faults with the rules in ``prepared`` (by node).
+
+        System calls that an ended rule was holding back are released. ``done`` receives any errors.
+        """
         previous = self._match_counts
         # Rules that stay active keep their counts. Crash points sort before fsync faults (``_EFFECTS``).
         self._match_counts = {
@@ -119,16 +124,15 @@ class SyscallReconciler:
             if active_rule.do in _EFFECTS
         }
         for name, rule in self._bypasses.keys() - active:
-            for file in self._bypasses.pop((name, rule)).files()[:1]:
+            bypassing_files = self._bypasses.pop((name, rule)).files()
+            for file in bypassing_files[:1]:  # report only the first
                 detail = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
                 self._emit("storage", node=name, what="fsync", verified=None, why=detail, file=file)
         started = active - self._bypasses.keys()
         members = self._nodes.members(self._nodes[name] for name, _ in started) if started else {}
         for name, rule in started:
-            data_folder, pids = (
-                os.path.realpath(str(self._nodes[name].spec.data)),
-                [member.pid for member in members[name]],
-            )
+            data_folder = os.path.realpath(str(self._nodes[name].spec.data))
+            pids = [member.pid for member in members[name]]
             self._bypasses[name, rule] = BypassWatch(data_folder, rule.files, pids)
 
     def _follow_logs(self) -> list[str]:
@@ -191,7 +195,7 @@ class SyscallReconciler:
         if rule.do == "pause":
             self._nodes.suspend(node)
         else:
-            self._nodes.restart([node.name], "kill", False, now())
+            self._nodes.restart([node.name], "kill", wipes=False, since=now())
         detail = f"{'paused' if rule.do == 'pause' else 'crashed'} {point}"
         self._emit("storage", node=node.name, what="crash_point", verified=True, why=detail, **details)
 
@@ -204,7 +208,7 @@ class SyscallReconciler:
             return
         if rule.do == "delay":
             self._loop.after(rule.delay_s, partial(self._release, call))
-        if self._match_counts[name][rule] == rule.nth:
+        if self._match_counts[name][rule] == rule.nth:  # the rule affects calls from the nth on
             detail = f"{call.name} of {file} {_EFFECTS[rule.do]}"
             self._emit("storage", node=name, what="fsync", verified=True, why=detail, file=file)
 
@@ -239,7 +243,7 @@ class SyscallReconciler:
 
     def close(self) -> None:
         """Remove all rules and release all held calls."""
-        self.hold(None, {}, now(), lambda _: None)
+        self.hold(wanted=None, prepared={}, since=now(), done=lambda _: None)
 
 
 def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
@@ -256,15 +260,14 @@ def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
         return None if rule.do == "fail" else "."  # sync(2) cannot fail
     if call.name == "syncfs":
         return "." if any(_same_file_system(path, data_folder) for path in call.paths()) else None
-    return next(filter(None, (matching_name(path, data_folder, rule.files) for path in call.paths())), None)
+    names = (matching_name(path, data_folder, rule.files) for path in call.paths())
+    return next(filter(None, names), None)
 
 
 def _same_file_system(path: str, data_folder: str) -> bool:
     """Return whether a file, which may have been deleted, is on the data folder's file system."""
+    existing_path = os.path.dirname(path) if path.endswith(" (deleted)") else path
     try:
-        return (
-            os.stat(os.path.dirname(path) if path.endswith(" (deleted)") else path).st_dev
-            == os.stat(data_folder).st_dev
-        )
+        return os.stat(existing_path).st_dev == os.stat(data_folder).st_dev
     except OSError:
         return False
