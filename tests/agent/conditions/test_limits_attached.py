@@ -157,6 +157,19 @@ def test_dedicated_disk_is_filled_throttled_and_restored(
     assert groups_of(agent) == []
 
 
+def test_externally_raised_disk_limit_is_reported_as_a_lapse(
+    network: ExternalNetwork, alone: FoundAgent, disk: Path
+) -> None:
+    agent = alone
+    agent.attach(network, "n1", data=str(disk))
+    assert agent.change(1, {"limits": {"n1": {"disk_bytes_s": 100_000}}})["problems"] == []
+    group = group_of(network.pids["n1"], "blkio")
+    limit = Path(f"/sys/fs/cgroup/blkio{group}/blkio.throttle.write_bps_device")
+    limit.write_text(limit.read_text().replace(" 100000", " 900000000"))
+    assert "900000000" in agent.event("lapsed", node="n1")["detail"]
+    assert agent.change(2)["problems"] == []
+
+
 def test_disk_fault_that_would_affect_the_host_is_refused(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:

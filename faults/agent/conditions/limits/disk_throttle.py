@@ -61,6 +61,11 @@ def set_bandwidth(group: Cgroup, device: str, bytes_s: int | None) -> None:
         group.put(file, f"{device} {bytes_s or 0}")
 
 
+def bandwidth_files(group: Cgroup) -> dict[str, str]:
+    """Read the cgroup's control files for read and write limits, by name."""
+    return {file: group.get(file) for file in (_READ, _WRITE)}
+
+
 def is_throttled(group: Cgroup, device: str) -> bool:
     """Return whether the kernel reports read and write limits on the device for the cgroup."""
     return all(device + " " in group.get(file) for file in (_READ, _WRITE))

@@ -294,6 +294,7 @@ class NodeLimits:
             )
             disk_throttle.write_through(self._data_folder, on=True)
         disk_throttle.set_bandwidth(group, self._device, bytes_s)
+        self._written_values["disk_bytes_s"] = disk_throttle.bandwidth_files(group)
 
     def _write(self, resource: str, group: Cgroup, values: Mapping[str, str]) -> None:
         """Write a resource's control files, and remember the values so that drift can be detected."""
