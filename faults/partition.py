@@ -54,6 +54,11 @@ def _parse_side(value: Any, validate_selector: ValidatorFunctionWrapHandler) -> 
 def _parse_sides(value: Any) -> Any:
     """Convert a list of sides to a mapping with the names ``a``, ``b``, …, and require at least two."""
     if isinstance(value, list | tuple):
+        if len(value) > len(LETTERS):
+            raise problem(
+                "sides",
+                f"a list has at most {len(LETTERS)} sides: name them, as in {{small: 30%, big: rest}}",
+            )
         value = dict(zip(LETTERS, value, strict=False))
     if not isinstance(value, dict) or len(value) < 2:
         raise problem(

@@ -155,6 +155,7 @@ def test_impossible_partition_is_rejected_with_a_reason(written, size, message):
         ({"shape": "halves", "over": "n1"}, "requires 'shape: bridge'"),
         ({"sides": ["rest", "rest"]}, "only one side of a partition can be 'rest'"),
         ({"sides": ["30%"]}, "at least two"),
+        ({"sides": [1] * 27}, "at most 26"),
         ({"sides": {"bridge": "30%", "b": "rest"}}, "another name"),
         ({"sides": ["30x", "rest"]}, "'30x' is not an amount"),
         ({"sides": {"A": "30%", "b": "rest"}}, "pattern"),
