@@ -90,7 +90,7 @@ def check_attach_group(
         text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
         context.report.add((*loc, "find"), text, key=True)
     for method, text in methods.items():
-        # Nodes that share a host can be told apart only by a per-node variable.
+        # Nodes that share a host can be distinguished only by a per-node variable.
         if together > 1 and not any(f"${name}" in text for name in ("name", "index", "offset", "port_")):
             problem = f"'{text}' would be the same for all {together} nodes: put $name or $index into it"
             if shortage:

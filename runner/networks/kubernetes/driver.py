@@ -120,7 +120,7 @@ class KubernetesDriver(FoundDriver):
         self._lease_s, self._on_event = lease_s, on_event
         audit = ExitAudit(self._heard, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
-        # Report the pods in which the node's container cannot be told from the others.
+        # Report the pods in which the node's container cannot be identified.
         ambiguous_nodes = [name for name, container in self._containers.items() if container is None]
         for name in ambiguous_nodes:
             names = list(self._discovered.pods[name].declared_images)

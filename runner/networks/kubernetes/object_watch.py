@@ -56,9 +56,9 @@ class ObjectWatch:
                     for change in self._cluster.watch(
                         self._kind,
                         self._namespace,
-                        "",
+                        "",  # no label selector
                         self._version,
-                        _CATCH_UP_S,  # no label selector
+                        _CATCH_UP_S,
                     ):
                         self._deliver(change)
                     break
