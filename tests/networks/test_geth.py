@@ -64,7 +64,8 @@ def agrees_with_the_logs(live: Trial) -> None:
     assert ended.code == (1 if live.events("steady") else 3), str(ended)
     reasons = " ".join(ended.verdict["reasons"])
     assert re.search(
-        r"head differs at height \d+: g\d.* ha(s|ve) [0-9a-f]|g\d is at height \d+, \d+ behind", reasons
+        r"head differs at height \d+: g\d.* ha(s|ve) (0x|[0-9a-f]{8})|g\d is at height \d+, \d+ behind",
+        reasons,
     )
     assert "height did not rise" in reasons
 
