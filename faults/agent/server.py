@@ -134,6 +134,11 @@ class Server:
         """Seconds until the lease runs out; 0 where there is none."""
         return self._timeline.lease_left
 
+    @property
+    def awaits_lease(self) -> bool:
+        """Whether a lease is held, or the heal after its expiry has not been reported yet."""
+        return self._timeline.awaits_lease
+
     def emit(self, event: str, **fields: Any) -> None:
         """Send an event."""
         self._channel.send(encode({"event": event, "at": round(now(), 6), **fields}))

@@ -67,6 +67,8 @@ class Timeline:
         self._reconcilers = holders
         self._schedule = Schedule()
         self._lease = Lease()
+        self._lease_heals = 0
+        """The number of heals after an expired lease that are still in progress."""
         self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
         self._lapses = {
@@ -91,6 +93,11 @@ class Timeline:
     def lease_left(self) -> float:
         """Seconds until the lease runs out; 0 where there is none."""
         return self._lease.remaining_s(_boot_time())
+
+    @property
+    def awaits_lease(self) -> bool:
+        """Whether a lease is held, or the heal after its expiry has not been reported yet."""
+        return self._lease.held or self._lease_heals > 0
 
     # --- requests
 
@@ -416,11 +423,10 @@ class Timeline:
         """Periodically enforce the lease, and check that the active faults are still in effect."""
         instant = now()
         self._loop.after_about(_TICK_S, self._tick)
+        self._enforce_lease()
         next_change_at = self._schedule.next_at
         if next_change_at is not None and next_change_at - instant < _READY_AHEAD_S:
             return  # do not delay an imminent change
-        if self._lease.just_expired(_boot_time()):
-            self.heal("lease", lambda problems: self._emit("lease", left=problems))
         self._check_partitions(instant)
         # Remove the idle partition tables when no partition is active and no change is scheduled.
         if self._cuts and not self._cuts.cutting and next_change_at is None and not self._state.get("links"):
@@ -435,6 +441,17 @@ class Timeline:
                 )
             # Scan less often if scanning would take more than its share of a CPU core.
             self._next_scan = instant + max(_SCAN_INTERVAL_S, (now() - instant) / _SCAN_CPU_SHARE)
+
+    def _enforce_lease(self) -> None:
+        """Heal if the lease has just expired, and emit ``lease`` when that is done."""
+
+        def report(problems: list[str]) -> None:
+            self._lease_heals -= 1
+            self._emit("lease", left=problems)
+
+        if self._lease.just_expired(_boot_time()):
+            self._lease_heals += 1
+            self.heal("lease", report)
 
     def _check_partitions(self, instant: float) -> None:
         """Record whether the active partition rules are intact at the time ``instant``."""

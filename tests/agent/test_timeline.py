@@ -118,6 +118,15 @@ def test_lease_expiry_heals_faults_and_cancels_pending_changes(lab: Lab) -> None
     assert ("n1", "n2") not in lab.reach()
 
 
+def test_lease_expires_between_closely_spaced_changes(ready: Agent) -> None:
+    start = ready.ask("hello")["now"]
+    changes = [{"at": start + i * 0.02, "key": str(i), "state": {}} for i in range(250)]
+    ready.ask("reconcile", generation=1, changes=changes)
+    ready.ask("renew", lease=0.3)
+    ready.event("lease", within=20)
+    assert changes[-1]["key"] not in [e["key"] for e in ready.events if e["event"] == "began"]
+
+
 def test_renewing_the_lease_keeps_faults_active(lab: Lab) -> None:
     lab.agent.ask("renew", lease=0.5)
     lab.agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))

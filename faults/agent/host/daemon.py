@@ -262,7 +262,7 @@ class Daemon:
             if os.fstat(2).st_size > _MAX_LOG_BYTES:  # descriptor 2, stderr, is the log file
                 os.ftruncate(2, 0)
         is_idle = not self._channel.connected and now() - self._channel.gone_at > _RECONNECT_S
-        if is_idle and not self._server.has_conditions and not self._server.lease_left:
+        if is_idle and not self._server.has_conditions and not self._server.awaits_lease:
             self._shut_down("no runner is connected")
 
     def _install_signal_handlers(self) -> None:

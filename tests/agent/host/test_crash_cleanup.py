@@ -246,6 +246,21 @@ def test_faults_survive_a_timely_reconnect_and_heal_when_the_lease_expires(
     assert again.event("lease")["left"] == []
 
 
+def test_idle_daemon_finishes_a_slow_lease_heal_before_it_exits(host: Host, victims: Victims) -> None:
+    client = hurt(host, victims)
+    clock_tracer = host.processes()["keeper"]
+    os.kill(clock_tracer, signal.SIGSTOP)  # the heal waits for it
+    try:
+        client.ask("renew", lease=4.5)
+        client.cut()
+        time.sleep(6.5)  # both the lease and the wait for a reconnect end meanwhile
+    finally:
+        os.kill(clock_tracer, signal.SIGCONT)
+    assert host.ended(20)
+    assert victims.spoilt() == []
+    assert host.client().event("lease")["left"] == []
+
+
 def test_heal_skips_a_daemon_with_a_connected_client(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
     result = host.heal()
