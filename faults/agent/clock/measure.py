@@ -24,7 +24,6 @@ from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
 _RESPONSE = struct.Struct("<qqqq")
-_MAX_FILE_BYTES = 1 << 30
 
 
 class _Timespec(ctypes.Structure):
@@ -180,14 +179,11 @@ _has_symbol_by_file: dict[tuple[int, int, int, int], bool] = {}
 
 
 def _contains_vdso_symbol(path: str) -> bool:
-    """Return whether a file contains the name of the vDSO's clock_gettime. Raises OSError.
-
-    A file that is empty or too large to search counts as not containing it.
-    """
+    """Return whether a file contains the name of the vDSO's clock_gettime. Raises OSError."""
     status = os.stat(path)
     key = (status.st_dev, status.st_ino, status.st_mtime_ns, status.st_size)
     if key not in _has_symbol_by_file:
-        if not 0 < status.st_size < _MAX_FILE_BYTES:
+        if not status.st_size:  # an empty file cannot be mapped
             return False
         with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
             _has_symbol_by_file[key] = data.find(current_architecture().functions[0].name.encode()) >= 0
