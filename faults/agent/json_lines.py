@@ -72,7 +72,9 @@ class LineWriter:
         """Send a line, adding the newline if it is missing."""
         if self._disconnected:
             return
-        self._queue.append(line if line.endswith(b"\n") else line + b"\n")
+        if not line.endswith(b"\n"):
+            line += b"\n"
+        self._queue.append(line)
         self._buffered_bytes += len(line)
         if self._buffered_bytes > _MAX_BUFFERED_BYTES:
             self._disconnect()  # treat a stalled reader as disconnected

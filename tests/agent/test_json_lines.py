@@ -1,0 +1,28 @@
+"""The line writer's limit on buffered output."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+
+import pytest
+
+from faults.agent import json_lines
+from faults.agent.event_loop import Loop
+
+
+@pytest.mark.parametrize("line", [b"123456789", b"123456789\n"])
+def test_buffer_limit_counts_the_newline(monkeypatch: pytest.MonkeyPatch, line: bytes) -> None:
+    monkeypatch.setattr(json_lines, "_MAX_BUFFERED_BYTES", 100)
+    breaks: list[bool] = []
+    ours, stalled_reader = socket.socketpair()
+    with ours, stalled_reader:
+        writer = json_lines.LineWriter(Loop(), ours.fileno(), lambda: breaks.append(True))
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                ours.send(bytes(4096))
+        for _ in range(10):
+            writer.write(line)
+        assert breaks == []
+        writer.write(line)
+        assert breaks == [True]
