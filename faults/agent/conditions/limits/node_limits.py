@@ -346,6 +346,7 @@ class NodeLimits:
                     return f"{group.folder if group else resource}/{file} is {actual or 'gone'}, not {value}"
         if self._misplaced_pids:
             return f"processes {sorted(set(self._misplaced_pids))} were moved out of their cgroup"
+        # The disk limit's values above were read back, so they miss a limit that the kernel never applied.
         io = self.group(IO)
         if self._device and not (io and disk_throttle.is_throttled(io, self._device)):
             return f"the bandwidth limit on device {self._device} is gone"
