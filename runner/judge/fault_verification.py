@@ -142,9 +142,10 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if effective and (missing := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = missing
         effective, reason, evidence = None, missing_evidence.seen, (*evidence, missing_evidence)
-    # The heal is unverified if any node was lost. ``_reachable_part`` then returns a copy.
-    if healed and reachable is not occurrence:
-        healed, heal_problem = None, _unreachable_reason(index, occurrence, float("inf"))
+    # The heal is unverified if any node was lost, even one that is not a target.
+    if healed and (lost := _lost_nodes(index, occurrence)):
+        healed = None
+        heal_problem = _unreachable_reason(index, occurrence, float("inf")) or _describe_unreachable(lost)
     return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
 
 
@@ -191,11 +192,16 @@ def _until_lost(
     )
 
 
-def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
-    """Return the fault occurrence restricted to the targets that are still observable at its end."""
+def _lost_nodes(index: JournalIndex, occurrence: Occurrence) -> list[str]:
+    """Return the network's nodes that are no longer observable at the end of a fault occurrence."""
     end = index.closed if occurrence.end is None else occurrence.end
     # ``index.hidden`` has the time from which each node stayed unobservable.
-    lost = {node for node, since in index.hidden.items() if since < end + TOLERANCE_S}
+    return [node for node, since in index.hidden.items() if since < end + TOLERANCE_S]
+
+
+def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
+    """Return the fault occurrence restricted to the targets that are still observable at its end."""
+    lost = set(_lost_nodes(index, occurrence))
     return (
         replace(occurrence, targets=tuple(node for node in occurrence.targets if node not in lost))
         if lost
@@ -205,8 +211,11 @@ def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
 
 def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
-    hidden = [node for node in occurrence.targets if index.hidden.get(node, t) < t]
-    return f"{names(hidden)} {'was' if len(hidden) == 1 else 'were'} unreachable" if hidden else ""
+    return _describe_unreachable([node for node in occurrence.targets if index.hidden.get(node, t) < t])
+
+
+def _describe_unreachable(nodes: list[str]) -> str:
+    return f"{names(nodes)} {'was' if len(nodes) == 1 else 'were'} unreachable" if nodes else ""
 
 
 def _clip(index: JournalIndex, interval: Interval) -> Interval:

@@ -112,6 +112,13 @@ def test_fault_on_lost_nodes_is_verified_only_if_it_preceded_the_loss(lost, effe
     assert fault.reason == f"{N[2]}, {N[3]} were unreachable"
 
 
+def test_unknown_heal_names_the_lost_nodes_even_if_they_are_not_targets():
+    journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0).kill(10.0, 25.0, [N[0]])
+    (fault,) = judge(scenario(SAFE), journal.lose().events()).faults
+    assert (fault.effective, fault.healed) == (True, None)
+    assert [node for node in N if node in fault.reason] == WEST
+
+
 @pytest.mark.parametrize(
     ("found", "verdict"), [(None, "inconclusive"), (20.0, "inconclusive"), (0, "violated")]
 )
