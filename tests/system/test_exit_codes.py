@@ -69,8 +69,9 @@ def test_unreached_steady_state_exits_3_without_injecting_faults(trial, scenario
     live = trial(scenario(rest), "--json")
     ended = live.end(30)
     assert ended.code == 3, str(ended)
-    assert any("steady state was not reached" in r and "height" in r for r in ended.verdict["reasons"])
-    assert live.events("step") == []
+    assert "early_end" in ended.verdict["gaps"]
+    assert "height" in ended.verdict["reasons"][0]
+    assert live.events("steady") == live.events("step") == []
 
 
 @pytest.mark.parametrize(

@@ -79,7 +79,7 @@ def test_flushed_link_rules_disprove_the_fault(trial, scenario):
     ended = live.end()
     assert ended.code == 3, str(ended)
     assert fault(ended.verdict, "bad")["effective"] is False
-    assert any("'bad' was not effective" in r for r in ended.verdict["reasons"])
+    assert "fault" in ended.verdict["gaps"]
 
 
 def test_reset_is_verified_but_dns_and_memory_faults_without_effect_are_not(trial, scenario):

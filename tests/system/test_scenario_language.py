@@ -108,8 +108,8 @@ def test_unmet_trigger_is_inconclusive_and_the_reason_names_the_condition(trial,
     )
     ended = live.end()
     assert ended.code == 3, str(ended)
-    assert any("'crash' was never started" in r and "height" in r for r in ended.verdict["reasons"])
-    assert live.events("trigger")[0]["met"] is False
+    assert any("'crash'" in r and "height" in r for r in ended.verdict["reasons"])
+    assert [(event["step"], event["met"]) for event in live.events("trigger")] == [("crash", False)]
 
 
 def test_abort_condition_heals_immediately_and_exits_4(trial, scenario):

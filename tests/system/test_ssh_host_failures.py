@@ -126,4 +126,5 @@ def test_host_reboot_makes_the_run_inconclusive(split, hosts):
     hosts.reboot("n2")
     ended = split.end()
     assert ended.verdict["verdict"] == "inconclusive", ended
-    assert ended.verdict["reasons"][0].startswith("host n2 was unreachable from ")
+    assert ended.verdict["gaps"][0] == "host"
+    assert ended.verdict["reasons"][0].startswith("host n2 ")

@@ -157,7 +157,8 @@ def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(
     decision, scheduler, _ = run(definition, {"a": ["held", failure, "held"]})
     assert decision.answer == "do not launch"
     assert [r.held for r in scheduler.results] == [True, False]
-    assert "did not start after a reset" in scheduler.results[1].reasons[0]
+    assert (scheduler.results[1].outcome, scheduler.results[1].failed_start) == ("violated", True)
+    assert "reset" in scheduler.results[1].reasons[0]
 
 
 def test_used_network_is_reset_when_the_gate_resumes(run, tmp_path):

@@ -27,7 +27,9 @@ def test_a_condition_that_is_not_met_in_time_ends_the_run(monkeypatch, tmp_path)
     with simulated_run(monkeypatch, tmp_path, timeline=[waits]) as run:
         why, detail = run.end()
         assert why == "abort"
-        assert detail.startswith("'split' was never started: its condition was not met within 6s")
+        assert [(event["step"], event["met"]) for event in run.events("trigger")] == [("split", False)]
+        assert "'split'" in detail
+        assert "6s" in detail
         assert run.hosts.state == {}
         (zero,) = run.when("steady")
         assert run.when("heal")[0] == pytest.approx(zero + 6, abs=SEEN_WITHIN_S)
@@ -93,4 +95,6 @@ def test_a_late_recovery_ends_the_run_before_the_next_step(monkeypatch, tmp_path
     with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:
         why, detail = run.end()
         assert why == "abort"
-        assert detail.startswith("'second' was never started: 'after faults' was not met in time")
+        assert [(event["step"], event["met"]) for event in run.events("trigger")] == [("second", False)]
+        assert "'second'" in detail
+        assert "'after faults'" in detail

@@ -199,8 +199,10 @@ def test_violation_is_unknown_if_its_fault_is_unverified():
 def test_violation_is_unknown_if_an_overlapping_fault_is_unverified():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     journal.step("nap", "pause", 22, 24, targets=["n1"], claims=("paused",))
-    _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
-    assert "because fault 'nap' was not verified" in by["after split"].reason
+    verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
+    assert by["after split"].verdict == "unknown"
+    assert [fault.name for fault in verdict.faults if not fault.effective] == ["nap"]
+    assert "'nap'" in by["after split"].reason
     apart = Journal(split_world(10, 20, back=100), until=45).split(10, 20, SIDES)
     apart.step("nap", "pause", 32, 34, targets=["n1"], claims=("paused",))
     _, by = run(apart, expect("after", "connected", of="split", within="5s", hold="3s"))
@@ -319,8 +321,11 @@ def test_each_occurrence_of_a_repeated_step_is_judged():
 
 
 def test_a_step_that_was_never_started_leaves_its_expectations_unknown():
-    _, by = run(Journal(World(list(N)), until=20), expect("after", "connected", of="split", within="5s"))
-    assert by["after split"].reason == "'split' was never started"
+    journal = Journal(World(list(N)), until=20)
+    verdict, by = run(journal, expect("after", "connected", of="split", within="5s"))
+    assert by["after split"].verdict == "unknown"
+    assert (verdict.gaps, verdict.faults) == (("expectation",), ())
+    assert "'split'" in by["after split"].reason
 
 
 def test_always_window_opens_at_the_steady_state():
@@ -334,6 +339,7 @@ def test_crash_after_the_last_sample_violates_no_crash():
         "exited", 20.3, node="n2", pid=3, code=-11, expected=False
     )
     _, by = run(journal, expect("always", "no_crash"))
+    assert by["always"].verdict == "violated"
     assert by["always"].reason.endswith("n2 exited unexpectedly at 15.3 s (signal 11)")
 
 
@@ -373,6 +379,7 @@ def test_log_line_counts_at_any_time_before_the_window_closes():
     )
     assert by["said"].verdict == "held"
     assert by["unsaid"].verdict == "violated"
+    assert by["never"].verdict == "violated"
     assert "n1 logged 'now alone' at 14.0 s" in by["never"].reason
 
 

@@ -42,7 +42,6 @@ def test_response_to_a_request_sent_before_the_window_is_ignored():
     journal = add_replies(network(), 6.0, 12.0).probe(API, 12.4, 11.9, False)
     finding = found(journal, PROBE, at=12.6, since=12.0)
     assert (finding.answer, finding.neutral, finding.early) == (UNKNOWN, True, True)
-    assert "has not responded yet" in finding.reason
 
 
 def test_probe_that_never_responds_is_unknown_after_the_grace_period():

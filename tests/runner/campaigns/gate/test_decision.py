@@ -12,6 +12,10 @@ from runner.campaigns.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_tr
 from tests.runner.campaigns.builders import gate, results
 
 
+def failed_rules(decision):
+    return [rule.name for rule in decision.rules if rule.status == "failed"]
+
+
 def still(asked, done, running=()):
     return remaining_trials(asked, decide(asked, done).tallies, done, running)
 
@@ -41,7 +45,8 @@ def test_violated_never_predicate_fails_the_gate_regardless_of_counts():
     done = results("a", "+" * 8) + results("a", "-", first=9, broken=("no_conflict",))
     found = decide(gate(("a", 10), held="1/2", never=("no_conflict",)), done)
     assert found.answer == "do not launch"
-    assert "'no_conflict' must never be violated, and was in a 9" in found.reasons[0]
+    assert failed_rules(found) == ["never no_conflict"]
+    assert "a 9" in found.reasons[0]
 
 
 def test_gate_with_a_never_predicate_passes_only_after_all_trials():
@@ -98,7 +103,8 @@ def test_recovery_slower_than_the_baseline_fails_the_gate():
     slow = results("a", "+" * 20, recovered=[20 * rng.uniform(0.7, 1.4) for _ in range(20)])
     found = decide(definition, slow, before)
     assert found.answer == "do not launch"
-    assert "a: after split: recovers in" in found.reasons[0]
+    assert failed_rules(found) == ["slower"]
+    assert found.reasons[0].startswith("a: after split:")
     assert decide(definition, slow[:19], before).answer == "cannot tell", (
         "nothing is compared before all have run"
     )

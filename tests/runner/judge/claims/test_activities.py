@@ -58,7 +58,8 @@ def test_violation_after_a_failed_activity_is_inconclusive():
     assert fault(drained(edges=apart, status="succeeded"), after)[1].verdict == "violated"
     _, verdict = fault(drained(edges=apart, status="failed"), after)
     assert verdict.verdict == "inconclusive"
-    assert "'drain' was not verified" in verdict.expectations[0].reason
+    assert verdict.gaps == ("fault", "expectation")
+    assert "'drain'" in verdict.expectations[0].reason
 
 
 def test_after_window_starts_when_the_activity_ends():
