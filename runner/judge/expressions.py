@@ -48,7 +48,9 @@ def _evaluate(expression: That, view: View) -> Finding:
         return conjunction([_evaluate(part, view) for part in expression.parts])
     if isinstance(expression, Not):
         # 'within' allows a forbidden event until the window opens, but a required one may come before that.
-        return negation(_evaluate(expression.inner, replace(view, counted=None, negated=not view.negated)))
+        return negation(
+            _evaluate(expression.inner, replace(view, first_onset=None, negated=not view.negated))
+        )
     try:
         if filtered := _targets_with_where(expression):
             return over_selections(

@@ -127,7 +127,7 @@ def judge(
         late_intervals = history.learned_late(facts_needing_interval(scenario))
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
         if (
-            history.memory.hindsight
+            history.memory.late_intervals
             or history.memory.possible_gaps_s
             or not (late_intervals or possible_gaps_s)
         ):
@@ -135,7 +135,7 @@ def judge(
         history = History(index, required_facts(scenario), groups=declarations(scenario.network))
         history.memory.random_facts = random_facts(scenario)
         # These are set only for the second replay, so they also end the loop above.
-        history.memory.hindsight, history.memory.possible_gaps_s = late_intervals, possible_gaps_s
+        history.memory.late_intervals, history.memory.possible_gaps_s = late_intervals, possible_gaps_s
     review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
     injected = [proof for proof in proofs.values() if not index.header.get("undisturbed")]

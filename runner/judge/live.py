@@ -220,12 +220,11 @@ class LiveJudge:
         if now > (self.history.first_sample or now) + allowance_s:
             return None
         memory = self.history.memory
-        # ``paces`` holds each fact's estimator of the time between its rises.
         unlearned = [
             fact
             for fact in facts_needing_interval(self._scenario)
             for layer in memory.by_layer.values() or (memory,)
-            if fact in layer.paces and not layer.paces[fact].is_established(now)
+            if fact in layer.interval_estimators and not layer.interval_estimators[fact].is_established(now)
         ]
         return (
             SteadyStatus(

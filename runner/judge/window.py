@@ -254,7 +254,7 @@ class Window:
 
     def finish(self, view: View) -> None:
         """Close the window: count events since its last sample, and decide checks that were still waiting."""
-        closing = replace(view, last=not self.frame.cut_short)
+        closing = replace(view, window_has_closed=not self.frame.cut_short)
         # The second call closes the conditions whose forbidden events count beyond the window's last sample.
         if self.finished:
             tracks, self._at_edges = self._at_edges, []

@@ -60,8 +60,8 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         outage,
         worst and replace(worst, node=node),
         {phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
-        count(losses.lost) if losses.lost or (is_certain and not losses.coming) else None,
-        count(duplicated) if duplicated or (is_certain and load.counts) else None,
+        count(losses.lost) if losses.lost or (is_certain and not losses.pending) else None,
+        count(duplicated) if duplicated or (is_certain and load.detects_duplicates) else None,
         tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
         load.late_s(load.streams, -inf, inf),
         tuple(
@@ -92,15 +92,15 @@ def _outage(
 
     ``joined`` is the time at which a step started the streams' node.
     """
-    slots = int((load.stopped - load.at) / SLOT_S) + 1
+    slots = int((load.stopped - load.started_at) / SLOT_S) + 1
     # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream.served[:slots], "little")
     # Ignore the slots before the steady state (except in old journals), and before the node joined.
-    warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
+    warm_up = max(0, ceil((zero - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
-        warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))
+        warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
     # An outage is a run of zero bytes: slots without an acknowledgement in any stream.
     outages = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
     start, end = max(
@@ -109,7 +109,9 @@ def _outage(
     # Ignore an outage that is brief, or that spans only a few request intervals.
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
-    return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)
+    return ClientOutage(
+        load.started_at + start * SLOT_S - zero, load.started_at + end * SLOT_S - zero, ongoing=end == slots
+    )
 
 
 def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:
@@ -122,12 +124,12 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
         )
     ]
     # From the end of the warm-up (``ready``) on, the edges pair up into the periods between the faults.
-    edges = [load.ready or load.at, *(edge for span in faults for edge in span), end]
+    edges = [load.ready or load.started_at, *(edge for span in faults for edge in span), end]
     fault_free = [*zip(edges[::2], edges[1::2], strict=True)]
     phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}
     return {
         phase: tally(
-            (stream, max(span_start, load.at), min(span_end, end))
+            (stream, max(span_start, load.started_at), min(span_end, end))
             for stream in load.streams.values()
             for span_start, span_end in spans
         )

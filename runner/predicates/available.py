@@ -114,22 +114,22 @@ class Available(Predicate, name="available", short="within"):
         if not load.streams.keys() & {*period.healthy}:
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
             return _gap(text, "add the nodes to the workload's 'to'")
-        workload_start, request_interval_s, run_has_finished = load.at, load.every, load.whole
         # Evaluate as of the latest time for which all responses are recorded.
         now = min(view.now.t, load.known_until(stream.node for stream in streams))
         # In a finished run, evaluate as of the workload's end, unless that was long ago.
-        if run_has_finished and now > load.stopped:
+        if load.run_has_finished and now > load.stopped:
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
-        within_s, start = self.within.seconds(view.units), max(period.start, workload_start)
+        within_s = self.within.seconds(view.units)
+        start = max(period.start, load.started_at)
 
         def last_served(after: float) -> float | None:
             """Return the end of the last time slot since ``after`` with an acknowledgement, if any."""
-            first, last = (max(0, ceil((t - workload_start) / SLOT_S)) for t in (after, now))
+            first, last = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (after, now))
             # ``served`` has one byte per slot, which is 1 if an acknowledgement arrived in that slot.
             slot = max(stream.served.rfind(1, first, last) for stream in streams)
-            return None if slot < 0 else workload_start + (slot + 1) * SLOT_S
+            return None if slot < 0 else load.started_at + (slot + 1) * SLOT_S
 
         # A response just after the period began may have been decided before it, so it does not count.
         served_at = last_served(start + IN_FLIGHT_S)
@@ -139,9 +139,9 @@ class Available(Predicate, name="available", short="within"):
         if served_at is None:
             # The period is too young for a violation, but the outage may have begun in earlier periods.
             long_outage_start = now - CHAINED * within_s
-            is_long = long_outage_start > workload_start and last_served(long_outage_start) is None
+            is_long = long_outage_start > load.started_at and last_served(long_outage_start) is None
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
-        overdue_s = now - served_at - request_interval_s
+        overdue_s = now - served_at - load.every
         if self._ends_undecided(period, overdue_s, view):
             return self._waiting(f"{load.name}: nothing was acknowledged", served_at, view)
         if load.register:
@@ -178,9 +178,7 @@ class Available(Predicate, name="available", short="within"):
     def _rose(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
         """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``.
 
-        ``period.healthy`` is the quorum, and ``period.connected`` adds the nodes that it reaches. Of a node's
-        rise, ``by`` is the increase, ``seen_s`` the time over which it was measured, and ``last`` the time of
-        the latest change.
+        ``period.healthy`` is the quorum, and ``period.connected`` adds the nodes that it reaches.
         """
         now, within_s = view.now.t, self.within.seconds(view.units)
         observation_delay_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
@@ -189,9 +187,14 @@ class Available(Predicate, name="available", short="within"):
         baseline_time = max(period.start + observation_delay_s, now - within_s - observation_delay_s)
         series = view.memory.series(fact)
         rises = {node: rise(series.get(node), now, baseline_time) for node in period.connected}
-        rising = {node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.by > 0}
+        rising = {
+            node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.increase > 0
+        }
         if new_maxima := _beyond_quorum(series, rising, period, (baseline_time, now)):
-            interval, last_rise = view.memory.interval(fact), max(node_rise.last for node_rise in new_maxima)
+            interval, last_rise = (
+                view.memory.interval(fact),
+                max(node_rise.paused_since for node_rise in new_maxima),
+            )
             usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
             if self._ends_undecided(period, now - last_rise - usual_pause_s, view):
                 return self._waiting(f"{fact} has not risen", last_rise, view)
@@ -200,7 +203,7 @@ class Available(Predicate, name="available", short="within"):
         if now - baseline_time < within_s:
             long_outage_start = now - CHAINED * within_s
             earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
-            is_long = not any(node_rise and node_rise.by > 0 for node_rise in earlier_rises)
+            is_long = not any(node_rise and node_rise.increase > 0 for node_rise in earlier_rises)
             return self._waiting(f"{fact} has not risen", period.start, view, is_long=is_long)
         if rising:
             text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
@@ -208,7 +211,7 @@ class Available(Predicate, name="available", short="within"):
         # Nothing rose. That is a violation only if a quorum node was observed for all of ``within``, and
         # every quorum node that has reported the fact still does.
         observed_nodes = [
-            node for node in period.healthy if (node_rise := rises[node]) and node_rise.seen_s >= within_s
+            node for node in period.healthy if (node_rise := rises[node]) and node_rise.measured_s >= within_s
         ]
         if not observed_nodes or any(rises[node] is None for node in period.healthy if node in series):
             unobserved_nodes = [node for node in period.healthy if node not in observed_nodes]
@@ -224,10 +227,12 @@ class Available(Predicate, name="available", short="within"):
         ``overdue_s`` is how long the next acknowledgement or rise is overdue. More than the time resolution
         counts as an outage.
         """
-        window_has_closed = view.last
         period_is_too_short = view.now.t - period.start <= self.within.seconds(view.units)
         return (
-            window_has_closed and view.phase == "during" and period_is_too_short and overdue_s > RESOLUTION_S
+            view.window_has_closed
+            and view.phase == "during"
+            and period_is_too_short
+            and overdue_s > RESOLUTION_S
         )
 
     def _waiting(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:

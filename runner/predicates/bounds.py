@@ -75,7 +75,7 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         nodes={node: outcome for node, (outcome, _) in results.items()},
         share=share,
         remedy=DEPTH_REMEDY if bound.fact in DEPTHS else "",
-        caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.audits else (),
+        caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.has_final_audit else (),
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit="s" if isinstance(bound.value, Duration) else "",
     )
@@ -89,7 +89,7 @@ def _between_samples(
     ``memory.logged`` has the facts of those lines by node. They count only in ``during`` and ``always``, and
     only if the previous sample was already inside the window.
     """
-    previous_sample_t = view.memory.looked[0]
+    previous_sample_t = view.memory.last_two_sample_times[0]
     if view.phase not in ("during", "always") or previous_sample_t < view.span_start:
         return {}
     failure = Observed.MATCH if view.negated else Observed.MISMATCH

@@ -107,7 +107,7 @@ class ChainComparison:
 
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
-        ledger, previous_sample_t = self.ledger, self.view.memory.looked[0]
+        ledger, previous_sample_t = self.ledger, self.view.memory.last_two_sample_times[0]
         main, *others = branches(
             {
                 node: ledger.reported_chain(node, tip, self.lag, previous_sample_t)

@@ -53,14 +53,14 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
 
 
 def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
-    """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again.
-
-    ``memory.audited`` has the facts that were read again, and ``memory.audits`` is false for a journal from
-    before final audits existed.
-    """
+    """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again."""
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
         return ()
-    reason = "it has no query by $height" if view.memory.audits else "the journal is from an earlier version"
+    reason = (
+        "it has no query by $height"
+        if view.memory.has_final_audit
+        else "the journal is from an earlier version"
+    )
     return (f"no final audit of {fact}: {reason}",)
 
 
@@ -390,13 +390,12 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
 
     def is_clean(self, view: View) -> bool:
         """Check that the fact never decreased, and no block was replaced, at any node."""
-        return self.share == "all" and not view.memory.falls.get(self.fact)
+        return self.share == "all" and not view.memory.decreases.get(self.fact)
 
     def examine(self, view: View) -> Evidence:
         """Find each target's first decrease or replaced block in the window.
 
-        ``memory.falls`` has the recorded decreases by fact. A node that may have replaced a block unobserved
-        is a coverage gap.
+        A node that may have replaced a block unobserved is a coverage gap.
         """
         ledger = view.memory.ledgers.get(self.fact)
         reporting = view.memory.series(self.fact).keys() | (ledger.latest if ledger else ())
@@ -406,11 +405,11 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         }
         decreases = [
             decrease
-            for decrease in view.memory.falls.get(self.fact, ())
+            for decrease in view.memory.decreases.get(self.fact, ())
             if decrease.node in nodes and _is_in_window(view, decrease)
         ]
         decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
-        decreased_nodes = {decrease.node for decrease in view.memory.falls.get(self.fact, ())}
+        decreased_nodes = {decrease.node for decrease in view.memory.decreases.get(self.fact, ())}
         for node, height in rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ():
             if node in nodes:
                 text = f"may have replaced its block at height {height}, where nodes on its chain had another"

@@ -110,23 +110,23 @@ class FactHistory:
         self._columns = ByFact[Column](about)
         """Numbers, and the heights of points, by fact."""
         self.texts = ByFact[dict[str, Series[str]]](about)
-        self.paces = ByFact[IntervalEstimator](about)
+        self.interval_estimators = ByFact[IntervalEstimator](about)
         self.ledgers = ByFact[Ledger](about)
         self.known: set[str] = set()
         """Every fact that any node has reported."""
-        self.looked = (0.0, 0.0)
+        self.last_two_sample_times = (0.0, 0.0)
         """The times of the previous and the latest sample."""
         self.sample_s = 0.5
         """The usual sampling interval."""
         self.visibility = Visibility()
         self.first_fault = inf
-        self.hindsight: Mapping[str, Interval] = {}
+        self.late_intervals: Mapping[str, Interval] = {}
         """Intervals that only the whole journal shows, because the steady state was too short."""
         self.possible_gaps_s: Mapping[str, float] = {}
         """The longest natural gap of each fact that only the whole journal shows to rise irregularly."""
         self.random_facts: frozenset[str] = frozenset()
         """The facts that are declared to rise at random intervals."""
-        self.audits = False
+        self.has_final_audit = False
         """Whether the journal's version has a final audit."""
         self.audited: set[str] = set()
         self.fact_errors: dict[str, Mapping[str, str] | None] = {}
@@ -136,7 +136,7 @@ class FactHistory:
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
         """A ``where`` and the start of its window → whether each node has met it since."""
         self._before_wipe: dict[tuple[str, str], list[tuple[float, Any]]] = {}
-        self.falls = ByFact[list[Decrease]](about)
+        self.decreases = ByFact[list[Decrease]](about)
         self.confirmations: defaultdict[tuple[str, str], Confirmations] = defaultdict(Confirmations)
         """By fact and node."""
         self.processes = ProcessIndex()
@@ -170,7 +170,7 @@ class FactHistory:
         self.by_layer: Mapping[str, FactHistory] = {}
         """The history of each layer, if there are several. This one then mixes their blocks and intervals."""
         self.prefix = ""
-        """What precedes a fact in the keys of the whole network's ``hindsight`` and ``possible_gaps_s``."""
+        """The prefix of a fact's key in the full history's ``late_intervals`` and ``possible_gaps_s``."""
         self._pairs: dict[tuple[str, str], Pairs] = {}
         self._until = 0.0
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
@@ -265,14 +265,14 @@ class FactHistory:
         """Record a number for several nodes. Return (node, previous value) for each decrease.
 
         If the value comes from a regular sample (``sampled``), it also updates the fact's block interval
-        estimator in ``paces``.
+        estimator in ``interval_estimators``.
         """
         if fact not in self._columns:
-            self._columns[fact], self.paces[fact] = (
+            self._columns[fact], self.interval_estimators[fact] = (
                 Column(),
                 IntervalEstimator(disturbed=t > self.first_fault),
             )
-        estimator = self.paces[fact]
+        estimator = self.interval_estimators[fact]
         if sampled and (estimator.top is None or value > estimator.top):
             estimator.record(t, value)
         return self._columns[fact].record(t, value, nodes)
@@ -294,7 +294,7 @@ class FactHistory:
     def _record_decrease(
         self, t: float, node: str, fact: str, text: str, is_replacement: bool = False
     ) -> None:
-        self.falls.setdefault(fact, []).append(Decrease(t, node, text, is_replacement))
+        self.decreases.setdefault(fact, []).append(Decrease(t, node, text, is_replacement))
 
     def series(self, fact: str) -> Mapping[str, Series[float]]:
         """Return each node's time series of a numeric fact, or of a point's height."""
@@ -312,10 +312,10 @@ class FactHistory:
     def interval(self, fact: str) -> Interval | None:
         """Return how often a fact usually rises; None if that is unknown.
 
-        An estimate from the whole journal (``hindsight``) takes precedence over the running one (``paces``).
+        An estimate from the whole journal takes precedence over the running one.
         """
-        pace = self.paces.get(fact)
-        return self.hindsight.get(fact) or (pace.interval() if pace else None)
+        pace = self.interval_estimators.get(fact)
+        return self.late_intervals.get(fact) or (pace.interval() if pace else None)
 
     def number(self, fact: str, node: str, t: float) -> float | None:
         """Return a node's numeric value, or point height, for ``fact`` at ``t``."""

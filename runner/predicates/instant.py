@@ -28,7 +28,7 @@ class Instant:
     lately_s: float = 3.0
     """The default hold of the steady state."""
     units: Mapping[str, float] = field(default_factory=dict)
-    counted: float | None = None
+    first_onset: float | None = None
     """In ``during``, when the fault first took effect."""
     onset: float | None = None
     """In ``during``, when the fault last took effect."""
@@ -38,7 +38,7 @@ class Instant:
     """The fraction of the window for which the expectation excuses coverage gaps."""
     reopened: float | None = None
     """When the present part of the window opened, if the fault flaps."""
-    last: bool = False
+    window_has_closed: bool = False
     """Whether the window has closed, so that no more observations will follow."""
     negated: bool = False
     selected: frozenset[tuple[Bound, str]] = frozenset()

@@ -12,15 +12,25 @@ from runner.predicates.sample_changes import Change
 Value = TypeVar("Value")
 _OWN = frozenset(
     {
-        *("_about", "_columns", "texts", "_before_wipe", "_until", "_highest", "_pairs", "falls", "by_layer"),
-        *("ledgers", "confirmations", "paces", "rates", "graph_baselines"),
+        *(
+            "_about",
+            "_columns",
+            "texts",
+            "_before_wipe",
+            "_until",
+            "_highest",
+            "_pairs",
+            "decreases",
+            "by_layer",
+        ),
+        *("ledgers", "confirmations", "interval_estimators", "rates", "graph_baselines"),
     }
 )
 """The attributes that hold reported values, or what is learned from them."""
 
 
 class LayerHistory(FactHistory):
-    """The values that ``nodes`` reported. Everything else, such as downtime, is read from ``whole``."""
+    """The values that ``nodes`` reported. Everything else, such as downtime, is the full history's."""
 
     def __init__(self, full_history: FactHistory, layer: str, nodes: Collection[str]) -> None:
         super().__init__(full_history._about)
@@ -28,7 +38,7 @@ class LayerHistory(FactHistory):
             delattr(self, name)
         self._full_history, self._nodes, self.prefix = full_history, nodes, f"{layer}:"
         self.reorgs = Reorgs(full_history.restarts)
-        self.hindsight = self._layer_facts(full_history.hindsight)
+        self.late_intervals = self._layer_facts(full_history.late_intervals)
         self.possible_gaps_s = self._layer_facts(full_history.possible_gaps_s)
 
     def __getattr__(self, name: str) -> Any:

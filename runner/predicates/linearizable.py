@@ -73,9 +73,9 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the first anomaly, or the operations that were checked.
 
-        The check needs the finished run (``load.whole``). Its result is cached on the workload.
+        The check needs the finished run. Its result is cached on the workload.
         """
-        if load.register is None or not load.whole:
+        if load.register is None or not load.run_has_finished:
             return Evidence(gaps=(Gap("the history is checked at the end", "let the run finish"),))
         evidence: Evidence = load.register_evidence or _evidence(load, load.register, view)
         load.register_evidence = evidence

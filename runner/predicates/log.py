@@ -92,9 +92,8 @@ class Log(NodePredicate, name="log", short="text"):
 
     def examine(self, view: View) -> Evidence:
         """Find the targets that logged the pattern in the window, and the gaps in the other logs."""
-        # In ``during``, lines count from when the fault first took effect (``counted``), not from the
-        # window's start.
-        since = view.since if view.counted is None else view.counted
+        # In ``during``, lines count from when the fault first took effect, not from the window's start.
+        since = view.since if view.first_onset is None else view.first_onset
         nodes: dict[str, NodeEvidence] = {}
         matches, gaps = [], []
         for node in view.targets(self):

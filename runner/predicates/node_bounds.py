@@ -69,14 +69,14 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
         possible = view.possible_fork_depths.get(node, Depth())
         depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
     # Earlier versions did not journal unchanged blocks, which the upper bound needs.
-    return depth if view.memory.audits else Depth(depth.least, depth.least)
+    return depth if view.memory.has_final_audit else Depth(depth.least, depth.least)
 
 
 def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
     """Compare a range of possible reorg or fork depths with a bound.
 
     The outcome is known only if it is the same for the whole range. Otherwise it is pending while queries can
-    still narrow the range, and a gap after that or once the window has closed (``view.last``).
+    still narrow the range, and a gap after that or once the window has closed.
     """
     result = examine_value(view, bound, depth.least)
     (outcome, _), _ = result
@@ -89,7 +89,7 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
     if all(examine_value(view, bound, possible)[0][0] is outcome for possible in possible_depths):
         return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
-    return (Observed.PENDING if depth.searching and not view.last else Observed.GAP, text), 0.0
+    return (Observed.PENDING if depth.searching and not view.window_has_closed else Observed.GAP, text), 0.0
 
 
 def compared_value(view: View, node: str, bound: Bound) -> Any:

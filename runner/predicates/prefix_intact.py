@@ -66,7 +66,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         summary = "the blocks finalized before the fault are unchanged"
         refuted = {node: self._refute(view, ledger, node, starts) for node in self.judged(view)}
         # No anchors are read again in an old journal without audits, or in a window without a fault.
-        if not view.memory.audits or view.phase in ("before", "trigger"):
+        if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
             caveat = f"{self.fact} blocks from before the window were not read again"
             nodes = {node: refutation or INTACT for node, refutation in refuted.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
@@ -168,7 +168,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             node, anchor, view.begun, ledger
         )
         later_decreases = takewhile(
-            lambda decrease: decrease.t > confirmed_until, reversed(view.memory.falls.get(self.fact, []))
+            lambda decrease: decrease.t > confirmed_until, reversed(view.memory.decreases.get(self.fact, []))
         )
         if any(decrease.node == node for decrease in later_decreases):
             return False  # the node has replaced blocks since, to an unknown depth
@@ -194,7 +194,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             window_just_opened = view.phase != "after" and self._earliest(view, node) == window_start
             return (Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING), text
         decreases = takewhile(
-            lambda decrease: decrease.t > view.begun, reversed(view.memory.falls.get(self.fact, []))
+            lambda decrease: decrease.t > view.begun, reversed(view.memory.decreases.get(self.fact, []))
         )
         if any(decrease.node == node for decrease in decreases):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too

@@ -38,10 +38,10 @@ UNKNOWN_INTERVAL = "and its usual interval is not known"
 class Rise(NamedTuple):
     """How a fact rose at one node since a baseline."""
 
-    by: float
-    seen_s: float
+    increase: float
+    measured_s: float
     """The time since the baseline."""
-    last: float
+    paused_since: float
     """When the fact last changed; the baseline's time if it did not."""
     repeated: bool
     """Whether the fact changed more than once in the whole time that counts."""
@@ -50,7 +50,8 @@ class Rise(NamedTuple):
 
     def describe(self, fact: str) -> str:
         """Describe how much the fact increased at the node."""
-        return f"{fact} {f'rose by {self.by:g}' if self.by > 0 else 'did not rise'} in {self.seen_s:.1f} s"
+        change = f"rose by {self.increase:g}" if self.increase > 0 else "did not rise"
+        return f"{fact} {change} in {self.measured_s:.1f} s"
 
 
 def rise(series: Series[float] | None, now: float, base: float, start: float = -inf) -> Rise | None:
@@ -113,7 +114,7 @@ class IntervalPredicate(NodePredicate):
             # Assume a Poisson process, whose standard deviation equals its mean.
             longest_s = (1 + SPREADS) * interval_s
         else:
-            estimator = view.memory.paces.get(self.fact)
+            estimator = view.memory.interval_estimators.get(self.fact)
             longest_s = estimator.longest_gap_s(view.sample_s) if estimator else 0.0
         return Timing(
             interval_s, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0)
@@ -193,10 +194,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return INTERVALS * stall_s if self.rate else interval_s
 
     def examine(self, view: View) -> Evidence:
-        """Measure how much the fact increased at each target node, and classify each node.
-
-        Of a node's rise, ``by`` is the increase, and ``seen_s`` the time over which it was measured.
-        """
+        """Measure how much the fact increased at each target node, and classify each node."""
         timing = self.timing(view)
         required_speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         rises = self._rises(view, timing, required_speed)
@@ -222,7 +220,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             # The largest shortfall from the required increase, and at least one height.
             distance=max(
                 (
-                    max(1.0, (self.gain or required_speed * node_rise.seen_s - 1) - node_rise.by)
+                    max(1.0, (self.gain or required_speed * node_rise.measured_s - 1) - node_rise.increase)
                     for node_rise in failed
                 ),
                 default=0.0,
@@ -230,7 +228,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
             confirmations=confirmations,
-            measured_from=view.now.t - min(node_rise.seen_s for node_rise in outcomes)
+            measured_from=view.now.t - min(node_rise.measured_s for node_rise in outcomes)
             if required_speed and outcomes
             else None,
         )
@@ -354,7 +352,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         node_rise = rise(view.memory.series(self.fact).get(node), view.now.t, base)
         return (
             node_rise
-            if node_rise and node_rise.by <= 0 and node_rise.seen_s >= allowance_s - view.sample_s / 2
+            if node_rise
+            and node_rise.increase <= 0
+            and node_rise.measured_s >= allowance_s - view.sample_s / 2
             else None
         )
 
@@ -372,46 +372,44 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return max(timing.stall_s + extra_s, DUE / required_speed if required_speed else 0.0)
 
     def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
-        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed.
-
-        ``node_rise.by`` is the increase, ``seen_s`` the time over which it was measured, and ``last`` the
-        time of the latest change. ``view.last`` means that the window has closed.
-        """
+        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed."""
         if self.gain is not None:
-            since = view.at(view.now.t - node_rise.seen_s)
+            since = view.at(view.now.t - node_rise.measured_s)
             return observed(
-                node_rise.by >= self.gain,
-                f"{self.fact} rose by {node_rise.by:g} since {since}, {self.gain} wanted",
+                node_rise.increase >= self.gain,
+                f"{self.fact} rose by {node_rise.increase:g} since {since}, {self.gain} wanted",
             )
         text = node_rise.describe(self.fact)
-        if timing.interval_s is None and node_rise.by <= 0:
+        if timing.interval_s is None and node_rise.increase <= 0:
             return Observed.GAP, f"{text}, {UNKNOWN_INTERVAL}"
-        paused_s = view.now.t - node_rise.last if node_rise.by > 0 else node_rise.seen_s
+        paused_s = view.now.t - node_rise.paused_since if node_rise.increase > 0 else node_rise.measured_s
         if self._has_stalled(view, node_rise, paused_s, timing, required_speed):
             text = f"{self.fact} did not rise in {paused_s:.1f} s"
             if view.now.t - node_rise.changed < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
-        rose_only_once = view.last and node_rise.by > 0 and not node_rise.repeated
+        rose_only_once = view.window_has_closed and node_rise.increase > 0 and not node_rise.repeated
         if rose_only_once and paused_s >= max(timing.stall_s, 1 / required_speed if required_speed else 0.0):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
         if self.rate and not required_speed:
             return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
         # Repeated rises under the fault bridge a window that is too short to contain another one.
         is_bridged = view.phase == "during" and node_rise.repeated
-        if view.phase in ("during", "always") and node_rise.last <= view.since and not is_bridged:
+        if view.phase in ("during", "always") and node_rise.paused_since <= view.since and not is_bridged:
             return (
                 Observed.PENDING,
                 f"{self.fact} has not risen in the window, which is too short to prove a stall",
             )
-        if node_rise.by <= 0 or (required_speed and node_rise.seen_s < timing.stall_s - view.sample_s):
+        if node_rise.increase <= 0 or (
+            required_speed and node_rise.measured_s < timing.stall_s - view.sample_s
+        ):
             return Observed.PENDING, f"{text}, too short a time to judge progress"
         if not required_speed:
             return Observed.MATCH, text
-        required_gain = required_speed * node_rise.seen_s
+        required_gain = required_speed * node_rise.measured_s
         # One block more or less depends on where the samples fall.
         return observed(
-            node_rise.by >= required_gain - 1,
+            node_rise.increase >= required_gain - 1,
             f"{text}, {self.rate:.0%} of the usual speed is {required_gain:.1f}",
         )
 
@@ -426,11 +424,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if timing.interval_s is None:
             return False
         limit_s = self._max_pause_s(view, timing, required_speed)
-        window_has_closed, window_start = view.last, view.since
-        has_not_risen, measured_from = node_rise.by <= 0, view.now.t - node_rise.seen_s
-        if window_has_closed and has_not_risen and measured_from <= window_start + view.sample_s:
+        has_not_risen = node_rise.increase <= 0
+        measured_from = view.now.t - node_rise.measured_s
+        covers_window = measured_from <= view.since + view.sample_s
+        paused_before_window = node_rise.paused_since <= view.since
+        if view.window_has_closed and has_not_risen and covers_window:
             limit_s = timing.stall_s  # without the extra time under a fault
-        elif window_has_closed and node_rise.last <= window_start:  # the last change preceded the window
+        elif view.window_has_closed and paused_before_window:
             limit_s = self._max_pause_s(view, timing, 0.0)  # without the extra time for a low required speed
         elif view.phase == "after" and has_not_risen and not required_speed:
             limit_s = DUE * timing.interval_s
@@ -465,7 +465,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return {}
         due_s = DUE * (timing.interval_s or MIN_STALL_S)
         return {
-            node: node_rise.last - due_s if node_rise and node_rise.by > 0 else -inf
+            node: node_rise.paused_since - due_s if node_rise and node_rise.increase > 0 else -inf
             for node, node_rise in rises.items()
         }
 
@@ -569,7 +569,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
             nodes[node] = (
                 self._outcome(view, series[node], node_rise, timing) if node_rise else self.lacks(view, node)
             )
-            excess = max(excess, node_rise.by - self.gain if node_rise else 0.0)
+            excess = max(excess, node_rise.increase - self.gain if node_rise else 0.0)
         return Evidence(
             summary=f"{self.fact} is stalled",
             nodes=nodes,
@@ -580,13 +580,10 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         )
 
     def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
-        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided.
-
-        ``node_rise.by`` is the increase over the last ``node_rise.seen_s`` seconds.
-        """
-        measured_from = view.now.t - node_rise.seen_s
-        text = f"{self.fact} rose by {node_rise.by:g} since {view.at(measured_from)}"
-        if node_rise.by > self.gain:
+        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided."""
+        measured_from = view.now.t - node_rise.measured_s
+        text = f"{self.fact} rose by {node_rise.increase:g} since {view.at(measured_from)}"
+        if node_rise.increase > self.gain:
             return Observed.MISMATCH, text
         # Without the usual interval, a pause may be normal. Only 'always' needs no interval, because it
         # claims that the fact never rises.

@@ -87,7 +87,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         interval_s = self.interval.seconds(view.units)
         opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
         # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
-        since_previous_sample_s = view.now.t - view.memory.looked[0]
+        since_previous_sample_s = view.now.t - view.memory.last_two_sample_times[0]
         newly_due_from = due - view.sample_s - max(view.sample_s, since_previous_sample_s)
         # Also search one whole message interval, in case no message is newly due.
         since = max(opened, min(newly_due_from, due - interval_s))

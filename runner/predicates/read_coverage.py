@@ -22,15 +22,11 @@ _OLD_ENOUGH = 10
 
 
 def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
-    """Return the coverage and gaps of the reads since the window opened.
-
-    ``load.audits`` is false for an old journal, which does not name its readers. ``load.whole`` means that
-    the run has finished.
-    """
+    """Return the coverage and gaps of the reads since the window opened."""
     reads, window = load.reads, (view.since, view.now.t)
     pairs = {
         (writer, reader)
-        for reader, writers in reads.answered.items()
+        for reader, writers in reads.times_by_reader.items()
         for writer, times in writers.items()
         if times.count(*window)
     }
@@ -38,13 +34,15 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     total = Coverage("reads", reads.count(*window), gap=no_reads)
     faults = faults_within(view, window)
     by_fault = per_fault("reads", {fault: reads.count(*span) for fault, span in faults.items()})
-    if not load.audits:
+    if not load.has_final_audit:  # an old journal, which does not name its readers
         return Evidence(coverage=(total, *by_fault), gaps=tuple(_ended_early(load, view)))
     possible_pairs = sum(_readers_of(load, writer) for writer in load.streams)
     pair_coverage = Coverage("writer-reader pairs", len(pairs), possible_pairs, minimum=0)
     # While the run goes on, the latest reads are still in flight.
-    recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers if load.whole}
-    gap = next(_unread_pairs(load, view, recovering), None) if load.whole else None
+    recovering = {
+        reader: _recoveries(load, view, reader) for reader in reads.readers if load.run_has_finished
+    }
+    gap = next(_unread_pairs(load, view, recovering), None) if load.run_has_finished else None
     caveats = recovery_caveats(recovering)
     if len(pairs) < possible_pairs and not gap:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
@@ -70,7 +68,7 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
     served = sorted(
-        t for times in load.reads.answered.get(reader, {}).values() for t in times.times(-inf, inf)
+        t for times in load.reads.times_by_reader.get(reader, {}).values() for t in times.times(-inf, inf)
     )
     return [
         (start, end)
@@ -113,7 +111,7 @@ def _silences(
 
     Intervals no longer than the time resolution are ignored.
     """
-    times = load.reads.answered.get(reader, {}).get(writer)
+    times = load.reads.times_by_reader.get(reader, {}).get(writer)
     excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
     for start, end in subtract((view.since, view.now.t), excused):
         for silent_from, silent_to in pairwise([start, *(times.times(start, end) if times else ()), end]):
@@ -123,7 +121,7 @@ def _silences(
 
 def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     """Yield a gap if reads ended long before the writes did; old journals do not name their readers."""
-    times_by_pair = (times for writers in load.reads.answered.values() for times in writers.values())
+    times_by_pair = (times for writers in load.reads.times_by_reader.values() for times in writers.values())
     until = min(view.now.t, load.stopped)
     last_read = max(
         (t for times in times_by_pair for t in times.times(view.since, view.now.t)[-1:]), default=until

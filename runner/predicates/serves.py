@@ -105,8 +105,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Compare the success rate and the latency of the latest requests with those before the faults.
 
-        ``baseline.seen`` has the earlier requests, and ``baseline.busy`` means that the load generator was
-        late or short of CPU during them.
+        ``baseline.busy`` means that the load generator was late or short of CPU during the earlier requests.
         """
         running = view.judged(self)
         if not running:
@@ -116,14 +115,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
         # Evaluate as of the latest time for which all responses are recorded.
         now = min(view.now.t, load.known_until(recipients))
-        # In a finished run (``whole``), evaluate as of the workload's end, unless that was long ago.
-        if load.whole and now > load.stopped:
+        # In a finished run, evaluate as of the workload's end, unless that was long ago.
+        if load.run_has_finished and now > load.stopped:
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
-        # Count only requests since the workload started (``load.at``), the window opened and the fault took
-        # effect.
-        since = max(load.at, view.since, view.onset or 0.0) if view.phase != "before" else load.at
+        # Count only requests since the workload started, the window opened and the fault took effect.
+        since = (
+            max(load.started_at, view.since, view.onset or 0.0) if view.phase != "before" else load.started_at
+        )
         start = max(since, now - recent_s(load, len(recipients)))
         recent = tally((load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients)
         if recent.due < MIN_REQUESTS:
@@ -132,13 +132,17 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
-        evidence = self._compared(load, recent, baseline.seen, load.late_s(recipients, start, now), view)
+        evidence = self._compared(load, recent, baseline.requests, load.late_s(recipients, start, now), view)
         # A summary means a pass. It must not depend on a baseline that a busy host made worse.
         if evidence.summary and baseline.busy and not self._passes_best_baseline(recent, baseline, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
         cpu_pressure = load.busy_share(start, now)
-        if evidence.counterexample and cpu_pressure > BUSY and self._timeouts_explain(recent, baseline.seen):
+        if (
+            evidence.counterexample
+            and cpu_pressure > BUSY
+            and self._timeouts_explain(recent, baseline.requests)
+        ):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
         requests = Coverage("requests per sample", recent.due - recent.missed)
@@ -152,24 +156,21 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         """
         if view.phase == "before":
             return Baseline()
-        fault_free_from, first_fault = view.memory.loads.calm
-        run_has_finished = load.whole
-        end = min(first_fault, load.stopped if run_has_finished else view.now.t)
+        fault_free_from, first_fault = view.memory.loads.fault_free
+        end = min(first_fault, load.stopped if load.run_has_finished else view.now.t)
         # A node that is started later has no baseline of its own. If that applies to all, use the others.
         recipients = _running_at(view, recipients, end) or _running_at(view, load.streams, end) or recipients
-        cache, key = load.calm, (*recipients, end)
-        if key not in cache:
-            workload_start, warm_up_end = load.at, load.ready
-            timeline_start, steady_hold_s = view.zero, view.lately_s
-            # The steady state had already held for a while when the timeline started. Include that time, but
-            # not the workload's warm-up.
-            if warm_up_end is not None and fault_free_from <= timeline_start:
-                fault_free_from = max(warm_up_end, fault_free_from - steady_hold_s)
-            start = max(workload_start, fault_free_from, end - MAX_BASELINE_S)
-            cache[key] = _measure_baseline(load, recipients, start, end)
-        measured = cache[key].seen
+        key = (*recipients, end)
+        if key not in load.baselines:
+            # The steady state had already held for ``lately_s`` at the timeline's zero. Include that time,
+            # but not the workload's warm-up, which ends at ``load.ready``.
+            if load.ready is not None and fault_free_from <= view.zero:
+                fault_free_from = max(load.ready, fault_free_from - view.lately_s)
+            start = max(load.started_at, fault_free_from, end - MAX_BASELINE_S)
+            load.baselines[key] = _measure_baseline(load, recipients, start, end)
+        measured = load.baselines[key].requests
         if measured.due >= MIN_REQUESTS and measured.acknowledged:
-            return cache[key]
+            return load.baselines[key]
         if measured.due >= MIN_REQUESTS:
             return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", CHECK_SEND)
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
@@ -219,7 +220,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
     def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
         """Return whether the requests also pass against the best baseline that an idle host might show."""
-        before = baseline.seen
+        before = baseline.requests
         # On an idle host, the median would lack the CPU wait and the load generator's delay, but would not
         # beat the fastest responses.
         unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s

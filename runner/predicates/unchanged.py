@@ -63,7 +63,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for t, value in values:
             if value != baseline:
                 return Observed.MISMATCH, f"{self.fact} changed from {baseline} to {value} at {view.at(t)}"
-        for decrease in view.memory.falls.get(self.fact, ()):
+        for decrease in view.memory.decreases.get(self.fact, ()):
             if decrease.node == node and decrease.t > start:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
         if (

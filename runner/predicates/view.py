@@ -26,9 +26,9 @@ class View(Instant):
         """Return when observations begin to reflect the fault: one sampling interval after it took effect.
 
         Outside ``during``, return the window's start. For a flapping fault, ``first`` selects its first
-        activation (``counted``) instead of its latest (``onset``).
+        activation (``first_onset``) instead of its latest (``onset``).
         """
-        start = self.counted if first else self.onset
+        start = self.first_onset if first else self.onset
         return self.since if start is None else start + self.sample_s
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:

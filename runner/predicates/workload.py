@@ -67,10 +67,14 @@ class WorkloadPredicate(Predicate):
         """Examine one workload, and add the coverage requirements that all workload predicates share.
 
         These are the final read-back if the predicate uses ``find``, requests during every fault, and the
-        self-tests of its ``lookup`` request. ``load.whole`` means that the run has finished.
+        self-tests of its ``lookup`` request.
         """
         if self.lookup == "find" and load.read_back is None:
-            text = "the final read-back did not run" if load.whole else "writes are read back at the end"
+            text = (
+                "the final read-back did not run"
+                if load.run_has_finished
+                else "writes are read back at the end"
+            )
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
         evidence = replace(self.examine_load(load, view), overall=self.whole_run)
         if self.lookup == "find":
@@ -148,7 +152,7 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
             counterexample=text,
             causes=_first_write(load, duplicated) if total else (),
             coverage=_read_back(load, view),
-            gaps=() if load.counts else (Gap("this 'find' cannot detect duplicates", remedy),),
+            gaps=() if load.detects_duplicates else (Gap("this 'find' cannot detect duplicates", remedy),),
             distance=float(total),
             unit="requests",
         )
@@ -175,12 +179,12 @@ class Included(ReadBackPredicate, name="included", short="load"):
         The result is a violation only if too few writes were in time even when all writes with an uncertain
         or unrecorded time count as in time.
         """
-        # Only a 'find' that scans blocks (``walks``) shows when a write was included.
-        if not load.walks:
+        # Only a 'find' that scans blocks shows when a write was included.
+        if not load.scans_blocks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
-        # Times are whole seconds since the workload's start (``load.at``).
-        now, since = int(view.now.t - load.at), max(0, ceil(view.since - load.at))
+        # Times are whole seconds since the workload's start.
+        now, since = int(view.now.t - load.started_at), max(0, ceil(view.since - load.started_at))
         start = since
         # Outside 'during' and 'always', evaluate only the latest writes.
         if view.phase not in ("during", "always"):
@@ -278,7 +282,7 @@ def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
 
 def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
-    not_yet_included, gap = missing(load).coming, Gap("nothing was acknowledged", rules.CHECK_SEND)
+    not_yet_included, gap = missing(load).pending, Gap("nothing was acknowledged", rules.CHECK_SEND)
     if not_yet_included:
         text = (
             f"{describe_first_write(load, not_yet_included, view, 'may still be included at')}: "

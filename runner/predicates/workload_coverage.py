@@ -5,7 +5,7 @@ Each rule takes a predicate's evidence and returns it with coverage, gaps and ca
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -61,11 +61,9 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
         if not load.acknowledged:
             gap = Gap("nothing was acknowledged", CHECK_SEND)
         return Evidence(gaps=(gap,))
-    if not load.audits:  # an old journal
+    if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
-    # The nodes that must reject a key that was never sent. A 'find' that scans blocks (``walks``) needs no
-    # such test, because the key itself must appear in a block.
-    queried_nodes = load.reads.answered if lookup == "read" else () if load.walks else load.read
+    queried_nodes = _nodes_to_control(load, lookup)
     gaps = []
     if failed := [node for node in queried_nodes if controls.rejects_unsent.get(node) is False]:
         text = f"'{lookup}' found a key that was never sent at {names(failed)}"
@@ -76,9 +74,17 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
     return extended(evidence, gaps=gaps)
 
 
+def _nodes_to_control(load: WorkloadHistory, lookup: str) -> Collection[str]:
+    """Return the nodes at which a lookup must reject a key that was never sent."""
+    if lookup == "read":
+        return load.reads.times_by_reader
+    # A block scan needs no such control, because the key itself must appear in a block.
+    return () if load.scans_blocks else load.node_read_backs
+
+
 def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
     """Return the caveat of a lookup that does not compare values."""
-    if load.controls[lookup].compares_values or not load.audits:
+    if load.controls[lookup].compares_values or not load.has_final_audit:
         return ()
     return (f"only the presence of keys was checked; set '{lookup}.value' to compare values",)
 
@@ -102,20 +108,18 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
             text = f"the responses of {stream.node} to {unrecorded} requests were not recorded"
             gaps.append(Gap(text, CHECK_AGENT))
     # An old journal read each block only once, so a later wipe or reorganization went unseen.
-    reads_blocks, rereads_at_the_end = load.walks, load.audits
-    if reads_blocks and not rereads_at_the_end:
+    if load.scans_blocks and not load.has_final_audit:
         gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]
     return extended(evidence, coverage=[nodes], gaps=gaps)
 
 
 def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span: Span) -> Evidence:
     """Require requests during every fault that overlaps ``span``, and until the last of those faults ends."""
-    # This can only be checked once the run has finished.
-    if not load.whole:
+    if not load.run_has_finished:
         return evidence
     gaps, caveats = [], []
-    # Every stream must last as long as the longest one, and until the end of the last fault (``needed``).
-    required_until = min(span[1], max(load.stopped, view.memory.loads.needed))
+    # Every stream must last as long as the longest one, and until the end of the last fault.
+    required_until = min(span[1], max(load.stopped, view.memory.loads.last_fault_end))
     for stream in load.streams.values():
         last_sent = stream.due(stream.sent - 1)
         if last_sent + stream.every + STOPPED_S < required_until:
@@ -160,8 +164,8 @@ def _outdated_blocks(load: WorkloadHistory, view: View) -> Iterator[str]:
     for reader, t in load.wiped.items():
         if reader not in load.away and not _has_resynced(load, reader, t, view):
             yield f"the disk of {reader} was wiped at {view.at(t)}, after it had been read"
-    for drop in view.memory.falls.get("finalized", ()):
-        if drop.node in load.readers and drop.t >= load.at:
+    for drop in view.memory.decreases.get("finalized", ()):
+        if drop.node in load.readers and drop.t >= load.started_at:
             yield f"the final chain of {drop.node} changed at {view.at(drop.t)}, after it had been read"
 
 
@@ -171,7 +175,7 @@ def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> b
     It has if it shares a finalized block with a node that was never wiped, at or above the height that the
     read-back had reached by ``t``.
     """
-    ledger, reading = view.memory.ledgers.get("finalized"), load.read.get(reader)
+    ledger, reading = view.memory.ledgers.get("finalized"), load.node_read_backs.get(reader)
     if ledger is None or reading is None or not reading.heights:
         return False
     ledger.flush()

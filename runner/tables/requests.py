@@ -25,7 +25,7 @@ def _rows(load: WorkloadHistory, zero: float) -> Iterator[tuple[Any, ...]]:
     """
     missing, is_complete = confirmed_losses(load)
     # Pending writes are those that a reader's chain has not advanced far enough to include.
-    lost, pending = union(missing.lost), union(missing.coming)
+    lost, pending = union(missing.lost), union(missing.pending)
     for stream in load.streams.values():
         for number in range(stream.sent):
             code = stream.outcomes[number] if number < len(stream.outcomes) else UNRECORDED

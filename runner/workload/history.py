@@ -114,7 +114,7 @@ class Baseline:
     may be faster than measured.
     """
 
-    seen: Tally = field(default_factory=Tally)
+    requests: Tally = field(default_factory=Tally)
     busy: bool = False
     late_s: float = 0.0
     """The load generator's greatest lateness in that time."""
@@ -261,22 +261,22 @@ class WorkloadHistory:
 
     name: str
     prefix: str
-    at: float
+    started_at: float
     every: float
     timeout: float
     streams: Mapping[str, Stream]
     """The streams by destination node."""
     readers: tuple[str, ...] = ()
     """The nodes from which writes are read back."""
-    walks: bool = False
+    scans_blocks: bool = False
     """Whether the read-back scans blocks instead of querying each key."""
-    counts: bool = False
+    detects_duplicates: bool = False
     """Whether the read-back can detect duplicates."""
     about: str = ""
-    read: dict[str, NodeReadBack] = field(default_factory=dict)
+    node_read_backs: dict[str, NodeReadBack] = field(default_factory=dict)
     busy: list[tuple[float, float]] = field(default_factory=list)
     """CPU pressure on the load generator's host, as (end of the period, fraction)."""
-    audits: bool = False
+    has_final_audit: bool = False
     """Whether the run had controls and a final audit; false for old journals."""
     ready: float | None = None
     """The end of the warm-up. Earlier latencies include the start of the client."""
@@ -287,15 +287,15 @@ class WorkloadHistory:
     """The latest failure of the workload's own client."""
     during: Mapping[str, Tally] = field(default_factory=dict)
     """Fault → the requests that were due while it was active."""
-    came: dict[int, array[int]] = field(default_factory=dict)
-    """Stream → when each write's block was first seen, in ms after ``at``; 0 if never."""
-    came_after: dict[int, array[int]] = field(default_factory=dict)
+    block_seen_ms: dict[int, array[int]] = field(default_factory=dict)
+    """Stream → when each write's block was first seen, in ms after ``started_at``; 0 if never."""
+    block_absent_ms: dict[int, array[int]] = field(default_factory=dict)
     """Stream → the last time at which that block was known not to exist."""
     first_seen: dict[int, array[int]] = field(default_factory=dict, kw_only=True)
     """When any node first had the write in a block, whether or not that block is in the final chain."""
     within: float = 0.0
     """The time that the final read-back allowed for missing writes to appear."""
-    waits: Counter[int] = field(default_factory=Counter)
+    inclusion_delays: Counter[int] = field(default_factory=Counter)
     """A histogram of the number of blocks read until a write was found."""
     read_back: Mapping[str, bool | str] | None = None
     """Reader → True if its read-back completed, else False or the reason. None if it never ran."""
@@ -305,13 +305,13 @@ class WorkloadHistory:
     """Readers that were commanded down or paused at the end of the read-back."""
     wiped: Mapping[str, float] = field(default_factory=dict)
     """Readers whose disk a fault wiped after blocks had been read there, and when."""
-    whole: bool = False
+    run_has_finished: bool = False
     """Whether the whole journal has been processed."""
     missing: MissingWrites | None = None
     """The cached result of ``losses.missing``."""
     included: dict[float, Inclusion] = field(default_factory=dict)
     """The cached inclusion counts, by latency limit in seconds."""
-    calm: dict[tuple[object, ...], Baseline] = field(default_factory=dict)
+    baselines: dict[tuple[object, ...], Baseline] = field(default_factory=dict)
     """The cached baselines, keyed by the destination nodes and the baseline's end time."""
     register: RegisterHistory | None = None
     """The operations, if this is a register workload."""
@@ -352,26 +352,27 @@ class WorkloadHistory:
     def known_until(self, nodes: Iterable[str]) -> float:
         """Return the time up to which all requests to these nodes have a recorded outcome.
 
-        Return inf once the whole journal has been processed (``whole``), because no more outcomes will come.
+        Return inf once the whole journal has been processed, because no more outcomes will come.
         """
-        if self.whole:
+        if self.run_has_finished:
             return inf
         return min((self.streams[n].settled() for n in nodes), default=-inf)
 
     @property
     def stopped(self) -> float:
-        """The scheduled time of the last request sent, or the workload's start (``at``) if none was."""
+        """The scheduled time of the last request sent, or the workload's start if none was."""
         return max(
-            (stream.due(stream.sent - 1) for stream in self.streams.values() if stream.sent), default=self.at
+            (stream.due(stream.sent - 1) for stream in self.streams.values() if stream.sent),
+            default=self.started_at,
         )
 
 
 class WorkloadHistories(dict[str, WorkloadHistory]):
     """All workloads of a run, by name."""
 
-    calm: tuple[float, float] = (-inf, inf)
+    fault_free: tuple[float, float] = (-inf, inf)
     """The start and end of the period before the first fault."""
-    needed: float = -inf
+    last_fault_end: float = -inf
     """The end of the last fault, until which the workloads must keep sending."""
     faults: Mapping[str, tuple[float, float]] = MappingProxyType({})
     """The start and end of each fault, once the journal is complete."""

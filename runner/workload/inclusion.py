@@ -17,10 +17,10 @@ _ACKNOWLEDGED = bytes(code >= ACKNOWLEDGED for code in range(256))
 def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
     """Count the writes included in a block within ``within_s`` of their scheduled time, and cache that.
 
-    The four counts are cumulative, by second since the workload's start (``load.at``).
+    The four counts are cumulative, by second since the workload's start.
     """
     if within_s not in load.included:
-        seconds = int(load.stopped - load.at) + 1
+        seconds = int(load.stopped - load.started_at) + 1
         columns = [[0] * (seconds + 1) for _ in range(4)]
         for stream in load.streams.values():
             _count_stream(load, stream, within_s, columns)
@@ -32,13 +32,12 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     """Add one stream's writes to the four per-second columns of an ``Inclusion``.
 
     The columns count the writes that were acknowledged, certainly included in time, possibly included in
-    time, and without a recorded response. A write's block appeared between ``load.came_after`` (when it was
-    last known not to exist) and ``load.came`` (when it was first seen), both in ms after the workload's
-    start, ``load.at``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the time
-    that the read-back allows.
+    time, and without a recorded response. A write's block appeared between ``load.block_absent_ms`` and
+    ``load.block_seen_ms``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the
+    time that the read-back allows.
     """
     found_ms, earliest_ms = (
-        by_stream.get(stream.number, array("I")) for by_stream in (load.came, load.came_after)
+        by_stream.get(stream.number, array("I")) for by_stream in (load.block_seen_ms, load.block_absent_ms)
     )
     # Pad both arrays with zeros, which mean "never found", to one entry per request.
     found_ms, earliest_ms = (
@@ -46,15 +45,17 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     )
     read_back_completed = any(result is True for result in (load.read_back or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
-    read_back_end = min(load.until, load.stopped + load.within + SEEN_S) if load.audits else load.until
+    read_back_end = (
+        min(load.until, load.stopped + load.within + SEEN_S) if load.has_final_audit else load.until
+    )
     for second in range(len(columns[0]) - 1):
-        first = stream.from_(load.at + second)
-        stop = min(stream.from_(load.at + second + 1), stream.sent)
+        first = stream.from_(load.started_at + second)
+        stop = min(stream.from_(load.started_at + second + 1), stream.sent)
         if first >= stop:
             continue
         unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
         acked, included_ms = stream.outcomes[first:stop].translate(_ACKNOWLEDGED), found_ms[first:stop]
-        limit_ms, interval_ms = (stream.due(first) - load.at + within_s) * 1000, stream.every * 1000
+        limit_ms, interval_ms = (stream.due(first) - load.started_at + within_s) * 1000, stream.every * 1000
         # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
         # acknowledged writes. A write that was never found has the time 0, so it is subtracted.
         not_found = sum(compress(map((0).__eq__, included_ms), acked))

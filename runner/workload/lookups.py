@@ -71,7 +71,7 @@ class Reads:
     """The number of readers, taken round-robin, at which each write is read."""
     rotation_s: float = 0.0
     """The time needed to visit all readers on other hosts, where keys are relayed by the runner."""
-    answered: dict[str, dict[str, ReadTimes]] = field(default_factory=dict)
+    times_by_reader: dict[str, dict[str, ReadTimes]] = field(default_factory=dict)
     """Reader → writer → the reads with a definite response, stale or not."""
     stale: list[StaleRead] = field(default_factory=list)
     """In order of time."""
@@ -80,4 +80,6 @@ class Reads:
 
     def count(self, start: float, end: float) -> int:
         """Count the answered reads in an interval."""
-        return sum(times.count(start, end) for pairs in self.answered.values() for times in pairs.values())
+        return sum(
+            times.count(start, end) for pairs in self.times_by_reader.values() for times in pairs.values()
+        )

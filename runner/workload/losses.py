@@ -29,15 +29,15 @@ def _classify_missing(load: WorkloadHistory) -> MissingWrites:
         result = (load.read_back or {}).get(reader, "its host did not report")
         if result is not True:
             unread[reader] = str(result or "not all writes could be read")
-        read_back = load.read.get(reader, NodeReadBack())
+        read_back = load.node_read_backs.get(reader, NodeReadBack())
         for stream in load.streams.values():
             absent, still_pending = stream.acknowledged - read_back.found.get(stream.number, empty), empty
             wrong_value = absent & read_back.wrong.get(stream.number, empty)
             # After an incomplete read-back, only keys that the node explicitly reported missing count. After
-            # a block scan (``walks``), a missing write may still be waiting for inclusion.
+            # a block scan, a missing write may still be waiting for inclusion.
             if reader in unread:
                 absent &= read_back.absent.get(stream.number, empty)
-            elif load.walks and absent:
+            elif load.scans_blocks and absent:
                 still_pending = _pending_writes(load, read_back, stream, absent - wrong_value)
             for category, numbers in (
                 (lost, absent - still_pending),
@@ -56,22 +56,22 @@ def _pending_writes(
     # Writes acknowledged during the last few blocks may still be waiting for inclusion.
     pending = _acknowledged_since(missing, stream, read_back.passed(_inclusion_blocks(load)), load.timeout)
     # Old journals have no final re-read of the chain (the audit).
-    if not load.audits:
+    if not load.has_final_audit:
         return pending
     # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
     # A block that was confirmed elsewhere when the read-back began had all of 'find.within' to arrive.
     audit_start = load.until - load.within
     # When each write's block was first seen, in ms after the workload's start; 0 if never.
-    found_ms = load.came.get(stream.number, ())
+    found_ms = load.block_seen_ms.get(stream.number, ())
     # So a write is not pending if, by then, another node had it and was above this node's final height.
-    for other in load.read.values():
+    for other in load.node_read_backs.values():
         if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
             found_elsewhere = pending & other.found.get(stream.number, Bitset())
             pending -= Bitset(
                 (number, number)
                 for number in found_elsewhere
-                if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.at)
+                if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.started_at)
             )
     # Writes in blocks that have not reached the confirmation depth are pending too.
     return pending | missing & read_back.unconfirmed.get(stream.number, Bitset())
@@ -84,11 +84,11 @@ def _inclusion_blocks(load: WorkloadHistory) -> int:
 
 def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
     """Yield the inclusion delays, in blocks, in ascending order from the median on."""
-    # ``load.waits`` is a histogram: delay in blocks → number of writes.
+    # ``load.inclusion_delays`` is a histogram: delay in blocks → number of writes.
     cumulative = 0
-    for delay_blocks in sorted(load.waits):
-        cumulative += load.waits[delay_blocks]
-        if 2 * cumulative >= load.waits.total():
+    for delay_blocks in sorted(load.inclusion_delays):
+        cumulative += load.inclusion_delays[delay_blocks]
+        if 2 * cumulative >= load.inclusion_delays.total():
             yield delay_blocks
 
 
@@ -140,9 +140,9 @@ def _with_acknowledgement_times(stream: Stream, numbers: Bitset) -> Iterator[tup
 def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
     """Return the acknowledged writes that were found more than once, by reader."""
     by_reader: dict[str, WritesByStream] = {}
-    for reader, read_back in load.read.items():
-        # Skip a block scan (``walks``) whose final re-read of the chain (the audit) did not complete.
-        if load.walks and load.audits and read_back.audited_height is None:
+    for reader, read_back in load.node_read_backs.items():
+        # Skip a block scan whose final re-read of the chain (the audit) did not complete.
+        if load.scans_blocks and load.has_final_audit and read_back.audited_height is None:
             continue  # the two copies may have been on different forks
         repeated = {
             stream.number: read_back.twice.get(stream.number, Bitset()) & stream.acknowledged

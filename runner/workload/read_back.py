@@ -17,7 +17,7 @@ class MissingWrites:
 
     lost: Mapping[str, WritesByStream] = field(default_factory=dict)
     """Reader → the writes that it definitely lacks."""
-    coming: Mapping[str, WritesByStream] = field(default_factory=dict)
+    pending: Mapping[str, WritesByStream] = field(default_factory=dict)
     """Reader → the writes that its chain has not advanced far enough to include."""
     unread: Mapping[str, str] = field(default_factory=dict)
     """Reader → the reason why its read-back is incomplete."""

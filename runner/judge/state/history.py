@@ -132,7 +132,7 @@ class History(Timeline):
             for name, memory in self.memory.by_layer.items()
         ]
         self.units = event.get("units") or {}
-        self.memory.audits = bool(event.get("audits"))
+        self.memory.has_final_audit = bool(event.get("audits"))
         quorums = HealthyQuorums(event, self, self.line)
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
         self._nodes.record_header(event)
@@ -225,8 +225,7 @@ class History(Timeline):
 
     def _unobserved_snapshot(self, t: float) -> Snapshot:
         """Build the snapshot of a time at which no node was observed, and record the interruption."""
-        # ``looked`` holds the times of the previous and the latest sample.
-        self.memory.visibility.interrupt(self.memory.looked[1])
+        self.memory.visibility.interrupt(self.memory.last_two_sample_times[1])
         before = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, before)
         self.snapshot = Snapshot(t, nodes, model=self.line.state(t))
@@ -242,8 +241,7 @@ class History(Timeline):
         self._times.append(t)
         self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
-        # ``looked`` holds the times of the previous and the latest sample.
-        self.memory.looked = self.memory.looked[1], t
+        self.memory.last_two_sample_times = self.memory.last_two_sample_times[1], t
         if self.first_sample is None:
             self.first_sample = t
         previous = self._last_sampled
@@ -290,7 +288,7 @@ class History(Timeline):
                 hidden.setdefault(name, reason)
         # The gap in the observations begins at the previous sample.
         for name in hidden:
-            self.memory.visibility.interrupt(self.memory.looked[0], node=name)
+            self.memory.visibility.interrupt(self.memory.last_two_sample_times[0], node=name)
         for name in self._hidden - hidden.keys():
             if snapshot.nodes[name].answers:
                 self.memory.visibility.resume(snapshot.t, node=name)
@@ -353,7 +351,7 @@ class History(Timeline):
         return {
             memory.prefix + fact: estimator
             for memory in self.memory.with_layers()
-            for fact, estimator in memory.paces.items()
+            for fact, estimator in memory.interval_estimators.items()
             if selected is None or fact in selected
         }
 
@@ -363,7 +361,8 @@ class History(Timeline):
         Each layer uses the first of ``CHAIN_FACTS`` that it has an estimator for. The slowest layer decides.
         """
         chains = (
-            map(memory.paces.get, CHAIN_FACTS) for memory in self.memory.by_layer.values() or (self.memory,)
+            map(memory.interval_estimators.get, CHAIN_FACTS)
+            for memory in self.memory.by_layer.values() or (self.memory,)
         )
         estimators = (next(filter(None, candidates), None) for candidates in chains)
         return max(
@@ -381,7 +380,7 @@ class History(Timeline):
         return {
             key: interval
             for key, estimator in estimators
-            if (interval := self.memory.hindsight.get(key) or estimator.interval())
+            if (interval := self.memory.late_intervals.get(key) or estimator.interval())
         }
 
     def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:

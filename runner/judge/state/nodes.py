@@ -360,9 +360,9 @@ class NodeTracker:
         visibility = self._memory.visibility
         visibility.polled(t, node, parsed.requested)
         for fact in parsed.toggled:
-            # A fact that disappeared is unobserved since the previous sample (``looked[0]``).
+            # A fact that disappeared is unobserved since the previous sample.
             if parsed.changed[fact] is None:
-                visibility.interrupt(self._memory.looked[0], node=node, fact=fact)
+                visibility.interrupt(self._memory.last_two_sample_times[0], node=node, fact=fact)
                 continue
             # A fact that first appears after the start-up grace was unobserved since the end of that grace.
             if (node, fact) not in self._reported:
@@ -376,7 +376,7 @@ class NodeTracker:
 
         ``answers`` is None if the node was not observed. An interruption is dated to the previous sample.
         """
-        visibility, previous = self._memory.visibility, self._memory.looked[0]
+        visibility, previous = self._memory.visibility, self._memory.last_two_sample_times[0]
         if answers:
             visibility.resume(t, node=node)
         else:

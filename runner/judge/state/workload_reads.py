@@ -38,7 +38,7 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     """Record the responses of one node that was queried for newly acknowledged writes.
 
     A write that is missing or has a wrong value is a stale read. Reads are dated by when they were sent,
-    except in old journals (``load.audits`` is false), where the event's time is used.
+    except in old journals (``load.has_final_audit`` is false), where the event's time is used.
     """
     load, t, reader = loads[event["load"]], float(event["t"]), event["node"]
     if event.get("why"):
@@ -47,9 +47,9 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
     for result, ranges in results.items():
         for stream, first, last in _ranges(load, ranges, t):
-            times = load.reads.answered.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
+            times = load.reads.times_by_reader.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
             for sent, number, count in _read_times(stream, first, last, t):
-                at = sent if load.audits else t
+                at = sent if load.has_final_audit else t
                 times.add(at, count)
                 if result != "there":
                     stale = StaleRead(at, reader, stream.number, number, result == "wrong", count)
@@ -75,17 +75,17 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     """Record the written keys that the workload's read-back (``find``) returned at one node."""
     load, t = loads[event["load"]], float(event["t"])
-    read_back = load.read.setdefault(event["node"], NodeReadBack())
+    read_back = load.node_read_backs.setdefault(event["node"], NodeReadBack())
     load.controls["find"].finds_written |= bool(event.get("of"))
     height = event.get("height")
     if height is not None and (not read_back.heights or height > read_back.heights[-1]):
         read_back.times.append(t)
         read_back.heights.append(int(height))
-    # The final read-back (audit) replaces the earlier results. ``load.walks`` means that it scans blocks.
+    # The final read-back (audit) replaces the earlier results.
     if event.get("audit"):
         read_back.before_audit, read_back.audited_height = read_back.found, height
         read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
-    elif load.walks:
+    elif load.scans_blocks:
         _note_waits(load, read_back, event)
     for ranges, bitsets in (
         (event.get("of"), read_back.found),
@@ -98,7 +98,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
             bitsets.setdefault(stream.number, Bitset()).add(first, last)
     # The ages are the seconds since a block was last known not to exist, and since it was first seen.
     for absent_age, seen_age, keys in event.get("blocks") or ():
-        earliest = load.at if absent_age is None else t - absent_age
+        earliest = load.started_at if absent_age is None else t - absent_age
         for stream, first, last in _ranges(load, keys, t):
             _note_inclusion(load, stream, range(first, last + 1), earliest, t - seen_age)
 
@@ -106,9 +106,8 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
 def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEvent) -> None:
     """Record how many blocks the newly found writes took to appear, and when they were seen.
 
-    ``load.waits`` is the histogram of these block counts. In old journals, which have no final read-back
-    (``load.audits`` is false), the sighting also gives the inclusion time: within the last ``SEEN_S``
-    seconds.
+    In old journals, which have no final audit, the sighting also gives the inclusion time: within the last
+    ``SEEN_S`` seconds.
     """
     t = float(event["t"])
     for stream, first, last in _ranges(load, event.get("of"), t):
@@ -116,8 +115,10 @@ def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEven
         if first in already_found and last in already_found:  # another host reads the same blocks
             continue
         if read_back.heights:
-            load.waits[read_back.heights[-1] - read_back.height(stream.due(last))] += last - first + 1
-        if not load.audits:
+            load.inclusion_delays[read_back.heights[-1] - read_back.height(stream.due(last))] += (
+                last - first + 1
+            )
+        if not load.has_final_audit:
             _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
         else:
             _note_sighting(load, stream, range(first, last + 1), t)
@@ -129,7 +130,7 @@ def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: flo
     # Pad the array with zeros, of four bytes each, up to the last of these writes.
     first_seen_ms.frombytes(bytes(4 * max(numbers.stop - len(first_seen_ms), 0)))
     if not all(first_seen_ms[numbers.start : numbers.stop]):
-        seen_ms = max(1, round((t - load.at) * 1000))
+        seen_ms = max(1, round((t - load.started_at) * 1000))
         for number in numbers:
             first_seen_ms[number] = first_seen_ms[number] or seen_ms
 
@@ -137,12 +138,12 @@ def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: flo
 def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
     """Move the lower bound of each write's inclusion time back if some node saw the write before it.
 
-    ``load.came_after`` holds the lower bounds, and ``load.first_seen`` the times at which any node first had
-    each write in a block. Both are in ms since the workload began; 0 means never. A node that did not
+    ``load.block_absent_ms`` holds the lower bounds, and ``load.first_seen`` the times at which any node first
+    had each write in a block. Both are in ms since the workload began; 0 means never. A node that did not
     complete its final read-back contributes no bounds, but it may have had the write's block before the other
     nodes.
     """
-    for stream_number, earliest_ms in load.came_after.items():
+    for stream_number, earliest_ms in load.block_absent_ms.items():
         for index, seen_ms in enumerate(load.first_seen.get(stream_number, array("I"))[: len(earliest_ms)]):
             if 0 < seen_ms < earliest_ms[index]:
                 # The block may have existed for up to ``SEEN_S`` seconds before it was seen.
@@ -154,15 +155,16 @@ def _note_inclusion(
 ) -> None:
     """Keep the interval in which the writes' block appeared, from the node at which it was seen first.
 
-    ``load.came_after`` holds each write's ``earliest`` time, and ``load.came`` its ``latest`` time.
+    ``earliest`` is stored in ``load.block_absent_ms``, and ``latest`` in ``load.block_seen_ms``.
     """
     # Each column has one time per write, in ms since the workload began. 0 means not yet seen.
     latest_column, earliest_column = (
-        columns.setdefault(stream.number, array("I")) for columns in (load.came, load.came_after)
+        columns.setdefault(stream.number, array("I"))
+        for columns in (load.block_seen_ms, load.block_absent_ms)
     )
     for column in (latest_column, earliest_column):
         column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
-    latest_ms, earliest_ms = (max(1, round((t - load.at) * 1000)) for t in (latest, earliest))
+    latest_ms, earliest_ms = (max(1, round((t - load.started_at) * 1000)) for t in (latest, earliest))
     writes = slice(numbers.start, numbers.stop)
     # Overwrite the whole range at once if it is all unseen or all seen later; otherwise go write by write.
     if not any(latest_column[writes]) or min(latest_column[writes]) > latest_ms:
@@ -185,10 +187,11 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load.away = frozenset(
         reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
     )
-    load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
+    load.wiped = {node: at for node, at in wiped(line, load.started_at, t).items() if node in load.readers}
     # A node that scanned blocks but did not complete its read-back may have seen writes before the others.
     if any(
-        read_back.heights and load.read_back.get(node) is not True for node, read_back in load.read.items()
+        read_back.heights and load.read_back.get(node) is not True
+        for node, read_back in load.node_read_backs.items()
     ):
         _allow_for_unaudited_nodes(load)
     controls = load.controls["find"]

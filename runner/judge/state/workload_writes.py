@@ -54,7 +54,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
         walks,
         bool(event.get("counts", walks)),
         str(event.get("about") or ""),
-        audits=bool(event.get("audits")),
+        has_final_audit=bool(event.get("audits")),
         controls={name: Controls(name in event.get("values", ())) for name in ("find", "read")},
         reads=Reads(
             tuple(event.get("read_at") or ()),
@@ -97,7 +97,7 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
     causes = outcomes.get("causes") or {}
     # The requests that failed in the client itself. Old journals (without ``audits``) do not distinguish
     # them.
-    client_failures = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
+    client_failures = list(parse_ranges(causes.get("client_failed", ""))) if load.has_final_audit else []
     client_starts = {first for first, _ in client_failures}
     for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
         for reason, numbers in (reasons or {}).items():
@@ -128,7 +128,7 @@ def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Se
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )
         _store_outcomes(stream, first, bytes(map(_codes.__getitem__, latencies)))
-        stream.serve(load.at, first, latencies)
+        stream.serve(load.started_at, first, latencies)
         stream.acknowledged.add(first, last)
         offset += count
     if offset != len(ms):
@@ -153,20 +153,19 @@ def finalize(
 ) -> None:
     """Derive what needs the whole journal: the extent of the faults, and the requests during each.
 
-    ``begun`` and ``closed`` are the start and end of observation. ``loads.needed`` becomes the end of the
-    last fault, until which the workloads had to keep sending.
+    ``begun`` and ``closed`` are the start and end of observation.
     """
     record_baseline_period(loads, occurrences, begun)
-    loads.needed = max(
-        (min(occurrence.end or occurrence.start, closed) for occurrence in occurrences), default=loads.needed
+    loads.last_fault_end = max(
+        (min(occurrence.end or occurrence.start, closed) for occurrence in occurrences),
+        default=loads.last_fault_end,
     )
     loads.faults = {
         occurrence.name: (occurrence.start, closed if occurrence.end is None else min(occurrence.end, closed))
         for occurrence in occurrences
     }
     for load in loads.values():
-        # ``whole`` marks a history that covers the whole journal.
-        load.whole = True
+        load.run_has_finished = True
         load.during = {
             fault: tally((stream, *span) for stream in load.streams.values())
             for fault, span in loads.faults.items()
@@ -191,5 +190,5 @@ def excuse(
 def record_baseline_period(
     loads: WorkloadHistories, occurrences: Iterable[Occurrence], begun: float | None
 ) -> None:
-    """Store the fault-free period, from ``begun`` to the start of the first fault, in ``loads.calm``."""
-    loads.calm = begun or -inf, min((occurrence.start for occurrence in occurrences), default=inf)
+    """Store the fault-free period, from ``begun`` to the start of the first fault."""
+    loads.fault_free = begun or -inf, min((occurrence.start for occurrence in occurrences), default=inf)

@@ -40,7 +40,7 @@ class ForkTracker:
         if ledger.forked and reported.count(reported[0]) < len(reported):
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
-                previous_sample_t, _ = memory.looked
+                previous_sample_t, _ = memory.last_two_sample_times
                 assigned = self._split_forks(tips, ledger, since=previous_sample_t)
                 self._last_ids.update(
                     {name: fork_id for name, fork_id in assigned.items() if fork_id is not None}

@@ -96,7 +96,7 @@ class Anomalies:
         for _, stream, number in self._in_order(union(writes)):
             # Group the readers by what their final read-back showed for this write.
             results: dict[str, list[str]] = defaultdict(list)
-            for reader, read_back in sorted(self.load.read.items()):
+            for reader, read_back in sorted(self.load.node_read_backs.items()):
                 is_found = number in read_back.found.get(stream, ())
                 if is_found and number not in writes.get(reader, {}).get(stream, ()):
                     results["present"].append(reader)

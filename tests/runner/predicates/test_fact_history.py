@@ -17,7 +17,7 @@ def memory():
 
 def test_history_of_a_requested_fact_is_retained(memory):
     assert memory.number("height", "n1", 1.0) == 7
-    assert memory.falls.get("height", ()) == ()
+    assert memory.decreases.get("height", ()) == ()
 
 
 @pytest.mark.parametrize(
@@ -25,9 +25,9 @@ def test_history_of_a_requested_fact_is_retained(memory):
     [
         lambda memory: memory.series("final"),
         lambda memory: memory.ledgers.get("final"),
-        lambda memory: memory.falls.get("final", ()),
+        lambda memory: memory.decreases.get("final", ()),
         lambda memory: memory.texts.get("mood"),
-        lambda memory: memory.paces.get("final"),
+        lambda memory: memory.interval_estimators.get("final"),
     ],
 )
 def test_reading_unretained_history_raises_instead_of_returning_empty(memory, ask):
