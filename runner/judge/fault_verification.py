@@ -154,11 +154,11 @@ def _until_lost(
 ) -> Proof:
     """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown.
 
-    ``index.hidden`` has the time from which each node was unobservable; the earliest ends the verification.
-    The result is confirmed or unknown, never disproved.
+    Verification ends when the first target becomes unobservable. The result is confirmed or unknown, never
+    disproved.
     """
     lost_at, reason = (
-        min(index.hidden[node] for node in occurrence.targets),
+        min(index.unobservable_since[node] for node in occurrence.targets),
         _unreachable_reason(index, occurrence, float("inf")),
     )
     observed = [
@@ -195,8 +195,7 @@ def _until_lost(
 def _lost_nodes(index: JournalIndex, occurrence: Occurrence) -> list[str]:
     """Return the network's nodes that are no longer observable at the end of a fault occurrence."""
     end = index.closed if occurrence.end is None else occurrence.end
-    # ``index.hidden`` has the time from which each node stayed unobservable.
-    return [node for node, since in index.hidden.items() if since < end + TOLERANCE_S]
+    return [node for node, since in index.unobservable_since.items() if since < end + TOLERANCE_S]
 
 
 def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
@@ -211,7 +210,9 @@ def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
 
 def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
-    return _describe_unreachable([node for node in occurrence.targets if index.hidden.get(node, t) < t])
+    return _describe_unreachable(
+        [node for node in occurrence.targets if index.unobservable_since.get(node, t) < t]
+    )
 
 
 def _describe_unreachable(nodes: list[str]) -> str:

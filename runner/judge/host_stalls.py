@@ -146,7 +146,7 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
         if not (injected and event.get("cause") in ("io", "memory")):
             yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
     sample_s = index.every()
-    # A gap in the samples begins when the next sample was due. ``index.blind`` has the monitor's own gaps.
+    # A gap in the samples begins when the next sample was due.
     sampling_gaps = [
         (earlier + sample_s, later)
         for earlier, later in pairwise(index.samples)
@@ -154,7 +154,7 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
     ]
     yield from (
         Stall(gap_from, gap_to, gap_to - gap_from, "unobserved")
-        for gap_from, gap_to in _merged([*index.blind, *sampling_gaps])
+        for gap_from, gap_to in _merged([*index.monitor_gaps, *sampling_gaps])
         if gap_to > gap_from
     )
 

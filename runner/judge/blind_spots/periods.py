@@ -168,9 +168,11 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     last = min(index.healing, max(index.samples, default=0.0))
     started = {event["node"] for event in index.life if event["event"] == "started"}
-    # A node also counts as started if any of its process samples (``looks``) shows a process.
+    # A node also counts as started if any of its process samples shows a process.
     started |= {
-        node for node, samples in index.looks.items() if any(sample.state != "none" for sample in samples)
+        node
+        for node, samples in index.sampled_processes.items()
+        if any(sample.state != "none" for sample in samples)
     }
-    names = [node.name for node in index.nodes if node.name in started or not index.looks]
+    names = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
     return [node for node in names if index.line.status(last, node) == "running"]

@@ -180,8 +180,7 @@ def verify_heal(
 
 def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
     """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
-    # ``blind`` holds the time ranges in which the monitor process sent no heartbeats.
-    for since, until in index.blind:
+    for since, until in index.monitor_gaps:
         begin, stop = max(since, start), min(until, end)
         if stop - begin > MAX_GAP_S:
             return (

@@ -139,7 +139,7 @@ def _cases(
     If any pairs involve the nodes faulted in this interval, consider only those.
 
     Each has its statistics from the measurement ``check``, its expected condition, and the condition without
-    the fault. ``case.parts`` lists the parameters in which these two differ.
+    the fault. ``case.parameters`` lists the parameters in which these two differ.
     """
     cases = []
     for pair, stats in check.figures():
@@ -157,7 +157,7 @@ def _cases(
             )
     units = interval.units
     touched = [case for case in cases if units is None or set(case.pair) & units]
-    yield from (case for case in touched or cases if case.parts)
+    yield from (case for case in touched or cases if case.parameters)
 
 
 def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
@@ -189,16 +189,15 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
 
     ``times`` is the number of repeated measurements, for the Bonferroni correction of the confidence level.
     """
-    test_count = times * sum(parameter in PROBABILITIES for case in cases for parameter in case.parts)
+    test_count = times * sum(parameter in PROBABILITIES for case in cases for parameter in case.parameters)
     level = 1 - (1 - CONFIDENCE) / max(1, test_count)
     groups: dict[tuple[str, Any, Any], list[MeasuredPair]] = {}
-    # ``parts`` are the parameters to verify, ``asked`` is the expected condition and ``other`` the
-    # alternative.
     for case in cases:
-        for part in case.parts:
-            groups.setdefault((part, getattr(case.asked, part), getattr(case.other, part)), []).append(case)
-    for (part, *_), group in groups.items():
-        yield _finding(check, part, group, level)
+        for parameter in case.parameters:
+            key = parameter, getattr(case.expected, parameter), getattr(case.alternative, parameter)
+            groups.setdefault(key, []).append(case)
+    for (parameter, *_), group in groups.items():
+        yield _finding(check, parameter, group, level)
 
 
 def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: float) -> ParameterResult:
@@ -245,7 +244,7 @@ def _evidence(check: _Check, parameter: str, cases: list[MeasuredPair], match: M
     """Build the evidence entry for one link parameter, measured on these pairs."""
     pairs = names([f"{a}→{b}" for a, b in (case.pair for case in cases)], 4)
     method = f", by {check.event['by']}" if check.event.get("by") else ""
-    expected = format_parameter(parameter, cases[0].asked)
+    expected = format_parameter(parameter, cases[0].expected)
     return Evidence(
         f"{LABELS.get(parameter, parameter)} {pairs}{check.when}",
         expected,
@@ -277,20 +276,20 @@ def _verify_heal(
         return None, "", []
     pending = {case.pair: case for case in cases}
     findings: list[ParameterResult] = []
-    # For each pair, use the first measurement in which its condition differs from that during the fault
-    # (``asked``). The fault's condition is now the alternative to rule out.
+    # For each pair, use the first measurement in which its condition differs from that during the fault.
+    # The fault's condition is now the alternative to rule out.
     for check in _checks(index, end, float("inf"), " after the heal"):
         measured = []
         for pair, stats in check.figures():
             during_fault = pending.get(pair)
             expected = _constant_condition(index, check, pair) if during_fault else None
-            if during_fault is not None and expected is not None and expected != during_fault.asked:
+            if during_fault is not None and expected is not None and expected != during_fault.expected:
                 measured.append(
                     MeasuredPair(
                         pair,
                         stats,
                         expected,
-                        during_fault.asked,
+                        during_fault.expected,
                         during_fault.base,
                         during_fault.base_condition,
                     )

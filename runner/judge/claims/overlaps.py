@@ -24,7 +24,7 @@ def overtaken_upgrade(
     for change, action in _data_changes(index, node, version, span):
         if started is None or started > change.at:
             return (
-                f"{node} was due to {action} at {change.asked - index.start:.2f} s, before it had "
+                f"{node} was due to {action} at {change.scheduled_at - index.start:.2f} s, before it had "
                 f"started as {version} on its old data; {REMEDY}"
             )
     return ""
@@ -40,8 +40,7 @@ def _data_changes(
     was_wiped, previous = False, None
     for change in index.line.changes:
         current = change.state.get("versions", {}).get(node)
-        # ``change.asked`` is the time for which the change was scheduled.
-        if span[0] - _SAME_INSTANT_S <= change.asked <= span[1] + _SAME_INSTANT_S:
+        if span[0] - _SAME_INSTANT_S <= change.scheduled_at <= span[1] + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:
                 yield change, "be wiped"
             elif previous == version and current not in (None, version):

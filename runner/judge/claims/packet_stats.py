@@ -1,7 +1,7 @@
 """Comparison of a node pair's packet statistics with two link conditions. Pure.
 
-``asked`` is the modeled condition. ``other`` is the alternative: the condition without the fault or, after
-the heal, with it. A measurement is evidence if it is consistent with ``asked`` and rules out ``other``.
+``expected`` is the modeled condition. The ``alternative`` is the condition without the fault or, after the
+heal, with it. A measurement is evidence if it is consistent with ``expected`` and rules out the alternative.
 
 Probabilities are tested with exact binomial intervals, delays by medians against a baseline of the same pair,
 and bandwidth by the throughput of a packet train.
@@ -94,20 +94,21 @@ class MeasuredPair:
     """One pair in one measurement. ``base`` is another measurement of it, under ``base_condition``."""
 
     pair: tuple[str, str]
-    figures: PacketStats
-    asked: LinkCondition
-    other: LinkCondition
+    stats: PacketStats
+    expected: LinkCondition
+    alternative: LinkCondition
+    """The link condition that the measurement must rule out."""
     base: PacketStats | None = None
     base_condition: LinkCondition = LinkCondition()
 
     @property
-    def parts(self) -> list[str]:
+    def parameters(self) -> list[str]:
         """The link parameters in which the expected condition and the alternative to rule out differ."""
-        parameters = {**self.asked.describe(), **self.other.describe()}
+        parameters = {**self.expected.describe(), **self.alternative.describe()}
         return [
             parameter
             for parameter in parameters
-            if getattr(self.asked, parameter) != getattr(self.other, parameter)
+            if getattr(self.expected, parameter) != getattr(self.alternative, parameter)
         ]
 
 
@@ -147,7 +148,7 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     A probability is only checked for consistency. ``ambiguity_reason`` pools all pairs to rule out the
     alternative.
     """
-    stats = case.figures
+    stats = case.stats
     # ``doubt`` says why a measurement is unreliable. If only its timing is, packet counts still apply.
     if stats.doubt and not (stats.counts_valid and part in _COUNTED):
         return Match(None, stats.doubt, stats.doubt)
@@ -170,11 +171,13 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     counts = [_count(part, case) for case in cases]
     count, total = (sum(column) for column in zip(*counts, strict=True))
     low, high = confidence_interval(count, total, level)
-    # The alternative (``other``) is ruled out if its expected range lies outside the confidence interval.
-    least, most = _range(part, cases[0].other, cases[0])
+    # The alternative is ruled out if its expected range lies outside the confidence interval.
+    least, most = _range(part, cases[0].alternative, cases[0])
     if low > most or high < least:
         return ""
-    expected, other = (format_percent(getattr(link, part)) for link in (cases[0].asked, cases[0].other))
+    expected, other = (
+        format_percent(getattr(link, part)) for link in (cases[0].expected, cases[0].alternative)
+    )
     return f"{total} packets are too few to distinguish {LABELS.get(part, part)} of {expected} from {other}"
 
 
@@ -197,7 +200,7 @@ def _ms(seconds: float) -> str:
 
 def _count(parameter: str, case: MeasuredPair) -> tuple[int, int]:
     """Return the number of packets that show an impairment, and the total that it is a fraction of."""
-    stats = case.figures
+    stats = case.stats
     if parameter == "loss":
         return stats.sent - stats.received, stats.sent
     if parameter == "duplicate":
@@ -221,28 +224,25 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
         return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
     # The remaining parameter is reordering. Jitter above half the packet interval can reorder any fraction.
     if not link.reorder:
-        return 0.0, 1.0 if link.jitter_s > case.figures.gap_s / 2 else 0.0
-    packets_in_flight = int(link.delay_s / case.figures.gap_s) if case.figures.gap_s else 1
+        return 0.0, 1.0 if link.jitter_s > case.stats.gap_s / 2 else 0.0
+    packets_in_flight = int(link.delay_s / case.stats.gap_s) if case.stats.gap_s else 1
     # The probability that no earlier packet is queued, so that reordering is invisible.
     invisible = (link.reorder + link.loss * (1 - link.reorder)) ** max(1, packets_in_flight)
-    return link.reorder * (1 - invisible), 1.0 if link.jitter_s > case.figures.gap_s / 2 else link.reorder
+    return link.reorder * (1 - invisible), 1.0 if link.jitter_s > case.stats.gap_s / 2 else link.reorder
 
 
 def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
-    """Check whether the confidence interval of a measured probability overlaps its expected range.
-
-    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out.
-    """
+    """Check whether the confidence interval of a measured probability overlaps its expected range."""
     count, total = _count(parameter, case)
     if total < MIN_PACKETS:
         return Match(
             None, f"{total} packets arrived", f"only {total} packets arrived, too few for a measurement"
         )
-    conditions = case.asked, case.other
-    if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.figures.gap_s:
+    conditions = case.expected, case.alternative
+    if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.stats.gap_s:
         return Match(None, f"{count} of {total}", "the delay is too short for packets to be reordered")
     low, high = confidence_interval(count, total, level)
-    least, most = _range(parameter, case.asked, case)
+    least, most = _range(parameter, case.expected, case)
     text = (
         f"{100 * count / total:.3g}% of {total} packets "
         f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
@@ -264,10 +264,9 @@ def quantile(c: LinkCondition, q: float) -> float:
 def _time(parameter: str, case: MeasuredPair) -> Match:
     """Compare the measured increase in delay or jitter over the baseline with the expected increase.
 
-    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out. The result
-    is inconclusive unless the measurement is closer to the expected one.
+    The result is inconclusive unless the measurement is closer to the expected one.
     """
-    stats, base = case.figures, case.base
+    stats, base = case.stats, case.base
     if stats.median is None or stats.p90 is None:
         return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
     if base is None or base.median is None or base.p90 is None:
@@ -275,18 +274,21 @@ def _time(parameter: str, case: MeasuredPair) -> Match:
     if parameter == "delay_s":
         measured = stats.median - base.median
         expected, other = (
-            quantile(link, 0.5) - quantile(case.base_condition, 0.5) for link in (case.asked, case.other)
+            quantile(link, 0.5) - quantile(case.base_condition, 0.5)
+            for link in (case.expected, case.alternative)
         )
         # The second term allows for the sampling error of a median under jitter.
-        slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.asked.jitter_s / stats.sent**0.5
+        slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.expected.jitter_s / stats.sent**0.5
     else:
         # Jitter is measured as the spread between the median and the 90th percentile.
         measured = stats.p90 - stats.median - (base.p90 - base.median)
-        expected, other = (_spread(link) - _spread(case.base_condition) for link in (case.asked, case.other))
+        expected, other = (
+            _spread(link) - _spread(case.base_condition) for link in (case.expected, case.alternative)
+        )
         slack = max(DELAY_S, JITTER_SHARE * abs(expected))
     slack += stats.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
-    queue = float("inf") if case.asked.rate_bit_s else 0.0
+    queue = float("inf") if case.expected.rate_bit_s else 0.0
     text = (
         f"{_ms(measured)} more"
         if parameter == "delay_s"
@@ -313,10 +315,9 @@ def _spread(link: LinkCondition) -> float:
 def _rate(case: MeasuredPair) -> Match:
     """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit.
 
-    ``case.asked`` is the expected link condition, and ``case.other`` the alternative to rule out. The result
-    is inconclusive if the link or the test traffic was too slow to show the limit.
+    The result is inconclusive if the link or the test traffic was too slow to show the limit.
     """
-    stats, limit, other_limit = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
+    stats, limit, other_limit = case.stats, case.expected.rate_bit_s, case.alternative.rate_bit_s
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")
     text = f"{_bits(stats.rate)} throughput"
@@ -336,7 +337,7 @@ def _rate(case: MeasuredPair) -> Match:
         return Match(False, text)
     # The throughput is within the limit. That is evidence only if the test offered clearly more, the limit
     # was nearly reached, and the link is faster without it.
-    delivery_ratio = (1 - case.asked.loss) * (1 - HEADER_FRACTION * case.asked.corrupt)
+    delivery_ratio = (1 - case.expected.loss) * (1 - HEADER_FRACTION * case.expected.corrupt)
     if stats.offered is not None and stats.offered * delivery_ratio < RATE_FREE * limit:
         return Match(
             None,

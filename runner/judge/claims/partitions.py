@@ -120,9 +120,8 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
     """Return the midpoint of the time in which the partition is both applied and observable."""
-    # ``index.hidden`` has the time from which each node stayed unobservable.
     observable_until = min(
-        (since for node, since in index.hidden.items() if node in occurrence.touched), default=end
+        (since for node, since in index.unobservable_since.items() if node in occurrence.touched), default=end
     )
     change = index.line.near(interval.start)
     return (max(interval.start, change.done if change else interval.start) + min(end, observable_until)) / 2
@@ -206,7 +205,7 @@ def _scan_evidence(
     order = [node.name for node in index.nodes]
     margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
     # Skip scans near a change of the model. ``reach[1]`` holds the pairs of blocks that a scan found cut.
-    for t, reach in index.sweeps:
+    for t, reach in index.reachability_scans:
         if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
             continue
         block = block_of(reach)

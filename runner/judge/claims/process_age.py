@@ -39,7 +39,9 @@ def verify_new_processes(
 
 def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSample | None:
     """Return the node's first process sample more than the tolerance after ``t``."""
-    return next((sample for sample in index.looks.get(node, ()) if sample.t > t + TOLERANCE_S), None)
+    return next(
+        (sample for sample in index.sampled_processes.get(node, ()) if sample.t > t + TOLERANCE_S), None
+    )
 
 
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:

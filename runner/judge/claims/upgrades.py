@@ -100,7 +100,7 @@ def _unreported_processes(
     report_times = [float(event["t"]) for event in index.life if event.get("node") == node]
     samples = [
         candidate
-        for candidate in index.looks.get(node, ())
+        for candidate in index.sampled_processes.get(node, ())
         if span[0] + TOLERANCE_S < candidate.t < span[1] - TOLERANCE_S and candidate.born
     ]
     for previous, sample in pairwise(samples):

@@ -15,11 +15,11 @@ from runner.records.events.run import ModelEvent
 
 @dataclass(frozen=True)
 class AppliedState:
-    """A network state sent to the agents: scheduled for ``asked``, applied between ``at`` and ``done``."""
+    """A network state sent to the agents, which applied it between ``at`` and ``done``."""
 
     at: float
     done: float
-    asked: float
+    scheduled_at: float
     state: Mapping[str, Any]
     key: str = ""
     events: tuple[Mapping[str, Any], ...] = ()
@@ -116,8 +116,8 @@ class ModelTimeline:
 
     def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
         """Return the network change scheduled closest to the time ``asked``, within ``slack`` seconds."""
-        changes = [change for change in self.changes if abs(change.asked - asked) <= slack]
-        return min(changes, key=lambda change: abs(change.asked - asked)) if changes else None
+        changes = [change for change in self.changes if abs(change.scheduled_at - asked) <= slack]
+        return min(changes, key=lambda change: abs(change.scheduled_at - asked)) if changes else None
 
     def is_cut(self, t: float, a: str, b: str) -> bool:
         """Check whether the model drops packets from ``a`` to ``b`` at ``t``."""

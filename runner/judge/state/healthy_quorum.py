@@ -152,7 +152,9 @@ class HealthyQuorums:
         first_fault = min(
             (occurrence.start for occurrence in self._timeline.occurrences.values()), default=inf
         )
-        return next((change.state for change in reversed(changes) if change.asked < first_fault - 1e-3), {})
+        return next(
+            (change.state for change in reversed(changes) if change.scheduled_at < first_fault - 1e-3), {}
+        )
 
 
 def _impaired(state: State) -> set[str]:

@@ -55,9 +55,9 @@ class JournalIndex(Timeline):
     """Transitions as in ``beats``, by source, destination, port and protocol with direction."""
     outages: Outages = field(default_factory=Outages)
     unfollowed: UnlocatedNodes = field(default_factory=UnlocatedNodes)
-    hidden: dict[str, float] = field(default_factory=dict)
+    unobservable_since: dict[str, float] = field(default_factory=dict)
     """Per node, the time from which it stayed unobservable, e.g. because its host was lost."""
-    sweeps: list[tuple[float, Reach]] = field(default_factory=list)
+    reachability_scans: list[tuple[float, Reach]] = field(default_factory=list)
     streams: list[evidence.StreamsEvent] = field(default_factory=list)
     pending_nat_checks: dict[str, int] = field(default_factory=dict)
     """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
@@ -85,7 +85,7 @@ class JournalIndex(Timeline):
     wipes: list[node_events.WipedEvent] = field(default_factory=list)
     """Observations of the disks that were to be wiped."""
     lapses: list[evidence.LapsedEvent] = field(default_factory=list)
-    blind: list[tuple[float, float]] = field(default_factory=list)
+    monitor_gaps: list[tuple[float, float]] = field(default_factory=list)
     """The time ranges without heartbeats because the monitor process was not running."""
     stalls: list[evidence.HostStallEvent] = field(default_factory=list)
     problems: list[node_events.ProblemEvent] = field(default_factory=list)
@@ -104,7 +104,7 @@ class JournalIndex(Timeline):
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
     _version_due: dict[str, float] = field(default_factory=dict)
-    looks: dict[str, ProcessSamples] = field(default_factory=dict)
+    sampled_processes: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""
     _process_sample_times: dict[str, list[float]] = field(default_factory=dict)
     """Per host, the times at which its processes were sampled."""
@@ -116,30 +116,37 @@ class JournalIndex(Timeline):
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
-        return sorted([*self.looks.get(node, ()), *self._extra_samples.get(node, ())], key=lambda s: s.t)
+        return sorted(
+            [*self.sampled_processes.get(node, ()), *self._extra_samples.get(node, ())], key=lambda s: s.t
+        )
 
     def settle(self) -> None:
         """Finalize the index after the last event.
 
         Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
         """
-        # Drop the process samples (``looks``) of each node from the time at which it became unobservable.
+        # Drop the process samples of each node from the time at which it became unobservable.
         for node in self.nodes:
             outage_starts = [outage.since for outage in self.outages if outage.host == node.host]
             lost_at = self.unfollowed.since(node.name)
             since = min([*outage_starts, *([] if lost_at is None else [lost_at])], default=None)
             if since is None:
                 continue
-            self.hidden[node.name] = since
-            if node.name in self.looks:
-                self.looks[node.name].until = since
+            self.unobservable_since[node.name] = since
+            if node.name in self.sampled_processes:
+                self.sampled_processes[node.name].until = since
             between = self._extra_samples.get(node.name, [])
             between[:] = [sample for sample in between if sample.t < since]
         # The heartbeats of a pair are unknown from the time at which either node became unobservable.
         for item in (*self.beats.items(), *self.port_beats.items()):
             (a, b, *_), beats = item
             since = min(
-                (self.hidden[pair_node] for pair_node in (a, b) if pair_node in self.hidden), default=None
+                (
+                    self.unobservable_since[pair_node]
+                    for pair_node in (a, b)
+                    if pair_node in self.unobservable_since
+                ),
+                default=None,
             )
             if since is not None:
                 beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
@@ -236,7 +243,7 @@ class JournalIndex(Timeline):
 
     def _sweep(self, event: evidence.SweepEvent) -> None:
         """Record the time and result of a reachability scan."""
-        self.sweeps.append((float(event["at"]), as_reach(event["reach"])))
+        self.reachability_scans.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
         """Index a sample's time, versions, process states and reachability scan."""
@@ -247,14 +254,16 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
-        # ``swept`` is the time of the latest reachability scan, and ``sweeps`` lists each scan once.
+        # ``swept`` is the time of the latest reachability scan. Each scan is recorded only once.
         scan_time = float(event.get("swept", t))
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
             return  # Reachability was derived from heartbeats, which already count as evidence.
         if event.get("reach"):
             self._last_reach = as_reach(event["reach"])
-        if self._last_reach is not None and (not self.sweeps or self.sweeps[-1][0] != scan_time):
-            self.sweeps.append((scan_time, self._last_reach))
+        if self._last_reach is not None and (
+            not self.reachability_scans or self.reachability_scans[-1][0] != scan_time
+        ):
+            self.reachability_scans.append((scan_time, self._last_reach))
 
     def _record_processes(self, t: float, event: SampleEvent) -> None:
         """Record process states. A sample from one host covers only that host's nodes."""
@@ -267,11 +276,13 @@ class JournalIndex(Timeline):
         for node in self.nodes if changed else ():
             if node.name not in changed or event.get("host") not in (None, node.host):
                 continue
-            samples = self.looks.get(node.name)
+            samples = self.sampled_processes.get(node.name)
             if samples is None:
                 if node.name not in states:
                     continue
-                samples = self.looks[node.name] = ProcessSamples(self._process_sample_times[node.host])
+                samples = self.sampled_processes[node.name] = ProcessSamples(
+                    self._process_sample_times[node.host]
+                )
             samples.add(states.get(node.name), start_times.get(node.name, samples.born))
 
     def _record_version(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
@@ -338,7 +349,7 @@ class JournalIndex(Timeline):
 
     def _blind(self, event: evidence.BlindEvent) -> None:
         """Record a time range in which the monitor process sent no heartbeats."""
-        self.blind.append((float(event["from"]), float(event["to"])))
+        self.monitor_gaps.append((float(event["from"]), float(event["to"])))
 
     def _host_stall(self, event: evidence.HostStallEvent) -> None:
         """Drop a stall without duration or lost time. ``feed`` has just appended it."""
