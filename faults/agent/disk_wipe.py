@@ -31,18 +31,22 @@ class DiskWiper:
 
     def record_initial_files(self, node: Node) -> None:
         """Record the files that exist before a node's first start, which it did not write itself."""
-        node.placed = frozenset(_list_files(node.spec.data))
+        node.provided_files = frozenset(_list_files(node.spec.data))
 
     def record_outside_writes(self, nodes: Iterable[Node]) -> None:
-        """Store in ``node.elsewhere`` the files outside its data folder that each node has open for writing.
+        """Record the files outside its data folder that each node has open for writing.
 
         Call this before the nodes are killed for a wipe or power loss, which would miss those files.
         """
-        # Only running nodes that the agent created are inspected, not discovered ones (``place.found``).
-        alive = [candidate for candidate in nodes if candidate.pid is not None and not candidate.place.found]
+        # Only running nodes that the agent created are inspected, not discovered ones.
+        alive = [
+            candidate
+            for candidate in nodes
+            if candidate.pid is not None and not candidate.place.is_discovered
+        ]
         for name, members in (self._members(alive) if alive else {}).items():
             node = next(candidate for candidate in alive if candidate.name == name)
-            node.elsewhere = _written_outside(
+            node.outside_files = _written_outside(
                 [member.pid for member in members], node.spec.data, node.spec.log
             )
 
@@ -66,20 +70,19 @@ class DiskWiper:
         if not data_folder:
             return False, "its data folder is not specified"
         try:
-            # ``node.placed`` holds the files that the node did not write itself.
-            file_count = sum(1 for file in _list_files(data_folder) if file not in node.placed)
+            file_count = sum(1 for file in _list_files(data_folder) if file not in node.provided_files)
             wipe(data_folder)
             remaining = os.listdir(data_folder)
             # If a copy of the set-up files exists (``kept``), mark it to be restored at the next start.
-            node.bare = node.spec.kept is not None
+            node.needs_setup_files = node.spec.kept is not None
             write_files(data_folder, node.spec.files)
             if node.spec.disk:
                 syncfs(data_folder)  # a later power loss must not undo the wipe
         except OSError as problem:
             return False, f"its data folder could not be emptied: {problem}"
-        # The files just restored were not written by the node. ``wrote``: it has ever written to the folder.
-        node.placed |= frozenset(_list_files(data_folder))
-        node.wrote |= file_count > 0
+        # The files just restored were not written by the node.
+        node.provided_files |= frozenset(_list_files(data_folder))
+        node.has_written_data |= file_count > 0
         if remaining:
             return False, f"{remaining[0]} is still in its data folder"
         # An empty folder proves the loss only if the node keeps its data there.
@@ -94,18 +97,21 @@ class DiskWiper:
 def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
     """Check whether a fault on a node's data folder may miss the node's data.
 
-    Returns (False, reason) if the node writes to files outside the folder (``node.elsewhere``), and (None,
+    Returns (False, reason) if the node writes to files outside the folder, and (None,
     reason) if it has never written to the folder, so that the effect is unknown. Otherwise returns None.
     """
     data_folder = node.spec.data
-    # ``node.placed`` holds the files that the node did not write itself.
-    node.wrote = node.wrote or any(file not in node.placed for file in _list_files(data_folder))
-    if node.elsewhere:
-        listed_files = ", ".join(node.elsewhere[:_MAX_LISTED_FILES]) + (
-            " …" if len(node.elsewhere) > _MAX_LISTED_FILES else ""
+    node.has_written_data = node.has_written_data or any(
+        file not in node.provided_files for file in _list_files(data_folder)
+    )
+    if node.outside_files:
+        listed_files = ", ".join(node.outside_files[:_MAX_LISTED_FILES]) + (
+            " …" if len(node.outside_files) > _MAX_LISTED_FILES else ""
         )
         return False, f"it writes outside its data folder ({data_folder}): {listed_files}"
-    return None if node.wrote else (None, f"it has never written to its data folder ({data_folder})")
+    return (
+        None if node.has_written_data else (None, f"it has never written to its data folder ({data_folder})")
+    )
 
 
 def _written_outside(pids: Sequence[int], data_folder: str | None, log: str | None) -> tuple[str, ...]:

@@ -52,7 +52,7 @@ class LabLocation:
     """A local-driver node's index, address and network namespace (open descriptor and inode)."""
 
     __slots__ = ("address", "index", "inode", "namespace", "ports")
-    found = False
+    is_discovered = False
     shared = False
     away = False
     cgroup_and_sandbox: Mapping[str, object] = MappingProxyType({})

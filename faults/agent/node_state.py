@@ -133,33 +133,34 @@ class Node:
         "absent",
         "awaited",
         "back_off",
-        "bare",
-        "begun",
         "command",
+        "command_queue",
         "delegated",
         "down_reported",
-        "elsewhere",
         "ended_at",
+        "exec_callback",
         "exit_count",
-        "expected",
+        "failed_before_exec",
+        "has_written_data",
         "is_counter_lost",
+        "is_exit_expected",
         "is_new",
         "is_start_interrupted",
         "known",
-        "logged",
-        "orders",
+        "log_size_at_start",
+        "needs_setup_files",
+        "outside_files",
         "pid",
         "pidfd",
         "place",
-        "placed",
-        "reach",
+        "provided_files",
         "released_at",
         "replacement",
         "restart_offset",
-        "revival",
+        "restart_record",
         "settled_at",
-        "silent",
         "spec",
+        "start_requested",
         "started_at",
         "starting",
         "supervisor",
@@ -169,7 +170,6 @@ class Node:
         "version",
         "want",
         "wipe_due",
-        "wrote",
     )  # fmt: skip
 
     def __init__(self, spec: Spec, place: Location) -> None:
@@ -178,7 +178,7 @@ class Node:
         self.place: Location = place
         self.known: dict[int, int] = {}
         """An attached node's processes at the last scan (PID → start time)."""
-        self.revival: RestartRecord | None = None
+        self.restart_record: RestartRecord | None = None
         """The restart details of an attached node. None for local and externally restarted nodes."""
         self.awaited: Awaited | None = None
         """The callback for a pending external start."""
@@ -196,13 +196,13 @@ class Node:
         """The supervisor's restart counter minus ``exit_count``; None without such a counter."""
         self.is_counter_lost = False
         """Whether ``back`` has reset a restart counter that may have shown a failed start."""
-        self.orders: list[QueuedCommand] = []
+        self.command_queue: list[QueuedCommand] = []
         """The queue of host commands. The first is in progress."""
         self.want = DesiredState()
-        self.begun = False
+        self.start_requested = False
         """Whether a start was requested, and no permanent stop since."""
         self.starting = False
-        self.reach: Callable[[], None] | None = None
+        self.exec_callback: Callable[[], None] | None = None
         """The callback for when the new process has called exec or has failed before exec."""
         self.pid: int | None = None
         self.pidfd: int | None = None
@@ -212,23 +212,23 @@ class Node:
         self.settled_at = 0.0
         """The time at which the node last reached its desired state."""
         self.back_off = 0
-        self.expected = False
+        self.is_exit_expected = False
         """Whether the agent is terminating the current process, so that its exit is expected."""
         self.released_at = 0.0
         """When its processes were last killed or let go of. Their exits are not crashes."""
-        self.silent = False
+        self.failed_before_exec = False
         """Whether the process failed before exec, so that its exit is not reported."""
         self.down_reported = False
         """Whether the ``down`` event was emitted for the current ``down`` condition."""
         self.version: str | None = None
         """The name of the most recently started version, or None if it has no name."""
-        self.logged: int | None = None
+        self.log_size_at_start: int | None = None
         """The log's size in bytes when the agent last started the node."""
-        self.placed: frozenset[File] = frozenset()
+        self.provided_files: frozenset[File] = frozenset()
         """The files in the data directory that the node did not write itself."""
-        self.wrote = False
+        self.has_written_data = False
         """Whether the node has ever written to its data directory."""
-        self.elsewhere: tuple[str, ...] = ()
+        self.outside_files: tuple[str, ...] = ()
         """The files outside the data directory that the node had open for writing."""
         self.absent = False
         """Whether a replaceable node has not been created yet."""
@@ -241,7 +241,7 @@ class Node:
         """The callback for the result of the command that the runner is performing."""
         self.is_start_interrupted = False
         """Whether the node was terminated since the runner was last asked to start it."""
-        self.bare = False
+        self.needs_setup_files = False
         """Whether the data directory was wiped and its set-up files are not restored yet."""
 
     @property
@@ -263,12 +263,12 @@ class Node:
     def forked(self) -> bool:
         """Whether the agent itself forks the node's main process.
 
-        It does for a local node, and for a discovered one (``place.found``) that has a ``run`` command.
+        It does for a local node, and for a discovered one that has a ``run`` command.
         """
-        return not self.place.found or bool(self.spec.run)
+        return not self.place.is_discovered or bool(self.spec.run)
 
     @property
-    def unwanted(self) -> bool:
+    def must_stop(self) -> bool:
         """Whether the node must be down or is being terminated."""
         return self.want.status == DOWN or isinstance(self.task, TerminateTask)
 

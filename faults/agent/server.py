@@ -422,8 +422,8 @@ class Server:
 
         def stop_own_nodes(errors: list[str]) -> None:
             """Kill the nodes that the agent created, once pending operations end, then shut down."""
-            # Discovered nodes (``place.found``) were not created by the agent, and keep running.
-            own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
+            # Discovered nodes were not created by the agent, and keep running.
+            own_nodes = [name for name, node in self._nodes.all.items() if not node.place.is_discovered]
             self._nodes.when_quiet(
                 lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(shut_down, errors))
             )

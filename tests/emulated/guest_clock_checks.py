@@ -143,7 +143,7 @@ def machine() -> dict[str, Any]:
         "available": available(),
         "kernel": os.uname().release,
         "pac": "paca" in features,
-        "cave": recipe_.cave,
+        "cave": recipe_.blob_offset,
         "size": len(recipe_.image),
         "patches": [(p.at, p.original.hex(), p.jumping.hex()) for p in recipe_.patches],
         "functions": vdso.parse(recipe_.image).functions,

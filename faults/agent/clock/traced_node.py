@@ -39,11 +39,11 @@ _TRIES = 40
 class TracedNode:
     """The traced processes of one node.
 
-    While ``line`` is None they are being restored, as are any children that they fork meanwhile.
+    While ``skew`` is None they are being restored, as are any children that they fork meanwhile.
     """
 
     def __init__(self, line: Line | None) -> None:
-        self.line = line
+        self.skew = line
         self.processes: dict[int, Target | None] = {}  # None: traced, but cannot be patched
         self.refused: dict[int, str] = {}
         self._pid_by_tid: dict[int, int] = {}
@@ -58,9 +58,9 @@ class TracedNode:
         """Return the pids that should be skewed but whose patch another process has removed."""
         pids = []
         for pid, target in self.processes.items():
-            # ``self.line`` is the active skew. ``target`` is None for a process that cannot be patched.
+            # ``target`` is None for a process that cannot be patched.
             with contextlib.suppress(ProcessGone, Refusal):  # after an exec, it is patched again anyway
-                if self.line and target and not (target.patched() and target.has_jumps()):
+                if self.skew and target and not (target.patched() and target.has_jumps()):
                     pids.append(pid)
         return pids
 
@@ -74,7 +74,7 @@ class TracedNode:
 
         ``line`` holds the new skew parameters.
         """
-        self.line = line
+        self.skew = line
         self._apply_skew(pid)
 
     def restore(self, pid: int) -> None:
@@ -127,10 +127,10 @@ class TracedNode:
     def _patch_stopped(self, pid: int) -> None:
         """Patch a process whose only thread is stopped (``still``) after an exec or fork.
 
-        If the node has no active skew (``self.line``), remove any patch that the process inherited instead.
+        If the node has no active skew, remove any patch that the process inherited instead.
         """
         with contextlib.suppress(ProcessGone, Refusal):  # a refusal is kept in ``refused``
-            if self.line is None:
+            if self.skew is None:
                 with Target(pid) as target:
                     if target.patched():
                         self._remove_patch(pid, target, still=True)
@@ -167,14 +167,14 @@ class TracedNode:
 
     def _apply_skew(self, pid: int, *, still: bool = False) -> None:
         """Apply the skew to a traced process. ``still`` means that its only thread is stopped."""
-        assert self.line is not None
+        assert self.skew is not None
         target = self.processes.get(pid)
         try:
             # Try twice: after an exec, the cached address space is stale and must be opened again.
             for _ in range(2):
                 target = target or Target(pid)
                 try:
-                    self._install(pid, target, self.line, still)
+                    self._install(pid, target, self.skew, still)
                     break
                 except ProcessGone:  # it exited, or has an exec stop that is not yet handled
                     target.close()

@@ -44,7 +44,7 @@ class ClockedNode:
 
     inode: int = 0
     pids: frozenset[int] | None = None
-    follower: TracedNode | None = None
+    traced_node: TracedNode | None = None
     tracer: Tracer | None = None
 
 
@@ -52,8 +52,8 @@ class TracerService:
     """The request handlers. ``tracer_client.Keeper`` documents their arguments and results."""
 
     def __init__(self) -> None:
-        self.able, self.why = available()
-        self._mirror = Mirror() if self.able else None
+        self.is_supported, self.why = available()
+        self._mirror = Mirror() if self.is_supported else None
         self._nodes: dict[str, ClockedNode] = {}
         self._pids_by_namespace: dict[int, list[int]] = {}
         self._scanned_at = 0.0
@@ -73,7 +73,7 @@ class TracerService:
         node_state = self._nodes.setdefault(node, ClockedNode())
         node_state.inode = inode
         node_state.pids = None if pids is None else frozenset(pids)
-        unpatched_pids = node_state.follower.unpatched_pids() if node_state.follower else []
+        unpatched_pids = node_state.traced_node.unpatched_pids() if node_state.traced_node else []
         return {**self._set(node, node_state, line), "put_back": unpatched_pids}
 
     def _set(self, node: str, node_state: ClockedNode, skew: Line | None) -> dict[str, Any]:
@@ -125,11 +125,10 @@ class TracerService:
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
         """Measure the current clock offset of each process of the node."""
         tracked = self._nodes.get(node, ClockedNode())
-        # ``follower`` holds the node's traced processes and their active skew (``line``), if it has any.
-        traced_node = tracked.follower
+        traced_node = tracked.traced_node
         selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
         node_pids = sorted({*self._processes(selection), *(traced_node.processes if traced_node else ())})
-        return self._measure_with_retry(node_pids, traced_node.line if traced_node else None)
+        return self._measure_with_retry(node_pids, traced_node.skew if traced_node else None)
 
     def close(self) -> dict[str, Any]:
         """Restore the clocks of all nodes."""
@@ -149,7 +148,7 @@ class TracerService:
     # -- ptrace stops
 
     def pump(self) -> None:
-        """Pass each pending ptrace stop or exit to its node's ``follower``, in the node's tracer thread."""
+        """Pass each pending ptrace stop or exit to its node, in the node's tracer thread."""
         while True:
             try:
                 tid, status = os.waitpid(-1, WALL | os.WNOHANG)
@@ -158,16 +157,16 @@ class TracerService:
             if tid == 0:
                 return
             node = self._owner(tid)
-            if node and node.follower and node.tracer:
-                node.tracer.call(partial(node.follower.handle_status, tid, status))
+            if node and node.traced_node and node.tracer:
+                node.tracer.call(partial(node.traced_node.handle_status, tid, status))
 
     def _owner(self, tid: int) -> ClockedNode | None:
         """Return the node whose tracer thread traces ``tid``, or None.
 
-        A node's ``follower`` holds the threads that it is known to trace.
+        A node's ``traced_node`` holds the threads that it is known to trace.
         """
         for node in self._nodes.values():
-            if node.follower and node.follower.traces(tid):
+            if node.traced_node and node.traced_node.traces(tid):
                 return node
         # A thread that was attached automatically is not registered yet, so ask the kernel who traces it.
         tracer_tid = status_field(tid, "TracerPid")
@@ -187,12 +186,12 @@ class TracerService:
 
         Sets the skew for processes that are patched from now on. Raises Refusal if the host lacks support.
         """
-        if not self.able:
+        if not self.is_supported:
             raise Refusal(self.why)
-        if node_state.follower is None or node_state.tracer is None:
-            node_state.follower, node_state.tracer = TracedNode(skew), Tracer()
-        node_state.follower.line = skew
-        return node_state.follower, node_state.tracer
+        if node_state.traced_node is None or node_state.tracer is None:
+            node_state.traced_node, node_state.tracer = TracedNode(skew), Tracer()
+        node_state.traced_node.skew = skew
+        return node_state.traced_node, node_state.tracer
 
     def _processes(self, node_state: ClockedNode, *, lately: bool = False) -> list[int]:
         """Return the node's live pids: those given explicitly, otherwise those in its namespace.
@@ -294,8 +293,7 @@ class TracerService:
     def _release(self, node_state: ClockedNode) -> dict[str, Any]:
         """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs.
 
-        Restoring is repeated because a patched process may fork meanwhile. ``follower`` holds the node's
-        traced processes, and ``tracer`` is the thread that makes their ptrace calls.
+        Restoring is repeated because a patched process may fork meanwhile.
         """
         handled_pids: set[int] = set()
         problems: dict[int, str] = {}
@@ -305,11 +303,11 @@ class TracerService:
             ]
             if not patched_pids:
                 break
-            if node_state.follower is None or node_state.tracer is None:
-                node_state.follower, node_state.tracer = TracedNode(None), Tracer()
-            traced_node = node_state.follower
+            if node_state.traced_node is None or node_state.tracer is None:
+                node_state.traced_node, node_state.tracer = TracedNode(None), Tracer()
+            traced_node = node_state.traced_node
             # Without a skew, children that are forked from now on are restored too.
-            traced_node.line = None
+            traced_node.skew = None
             problems.update(node_state.tracer.call(partial(_for_each_pid, patched_pids, traced_node.restore)))
             handled_pids.update(patched_pids)
             self.pump()
@@ -318,10 +316,10 @@ class TracerService:
             problems[0] = (
                 f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
             )
-        if node_state.follower and node_state.tracer:
-            node_state.tracer.call(node_state.follower.close)
+        if node_state.traced_node and node_state.tracer:
+            node_state.tracer.call(node_state.traced_node.close)
             node_state.tracer.end()
-        node_state.follower = node_state.tracer = None
+        node_state.traced_node = node_state.tracer = None
         for pid in handled_pids - problems.keys():
             with contextlib.suppress(ProcessGone, Refusal), Target(pid) as target:
                 if not target.untouched():
@@ -331,10 +329,10 @@ class TracerService:
 
     def _patched_pids(self, node_state: ClockedNode) -> Iterator[int]:
         """Yield the pids of the node's processes whose vDSO is patched."""
-        if not self.able:  # this host does not support clock skew
+        if not self.is_supported:
             return
         member_pids = self._processes(node_state)
-        traced_node = node_state.follower
+        traced_node = node_state.traced_node
         for pid in {*member_pids, *(traced_node.processes if traced_node else ())}:
             with contextlib.suppress(ProcessGone, Refusal), Target(pid) as target:
                 if target.patched():

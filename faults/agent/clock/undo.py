@@ -62,9 +62,9 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
         signal.signal(signum, signal.SIG_DFL)
     close_other_fds(result_fd)
     service = TracerService()
-    problems = [] if service.able else [service.why]
+    problems = [] if service.is_supported else [service.why]
     # Repeat, because a patched process may fork meanwhile. Skip this if the host lacks clock skew support.
-    for _ in range(_ROUNDS if service.able else 0):
+    for _ in range(_ROUNDS if service.is_supported else 0):
         tracer_by_pid = _patched_processes(int(record["inode"]))
         # Leave out processes of other tracers. ``keeper`` is the pid of the tracer that applied this skew.
         restorable = {

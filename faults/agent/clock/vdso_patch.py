@@ -35,7 +35,7 @@ class PatchPlan:
     """
 
     image: bytes
-    cave: int
+    blob_offset: int
     blob: bytes
     symbols: Mapping[str, int]
     patches: tuple[Patch, ...]
@@ -182,8 +182,8 @@ class Target:
 
     def patched(self) -> bool:
         """Return whether the injected code is installed. The jumps may be missing if a tracer died midway."""
-        # ``cave`` is the offset of the injected code, which begins with a magic marker.
-        return self.read(patch_plan().cave, len(MAGIC)) == MAGIC
+        # The injected code begins with a magic marker.
+        return self.read(patch_plan().blob_offset, len(MAGIC)) == MAGIC
 
     def check(self) -> bool:
         """Return whether the vDSO is patched. Raises Refusal if it has any other modification."""
@@ -191,8 +191,8 @@ class Target:
         image = self.image()
         if image == plan.image:
             return False
-        # ``cave`` is the offset of the injected code, which begins with a magic marker.
-        is_patched = image[plan.cave : plan.cave + len(MAGIC)] == MAGIC
+        # The injected code begins with a magic marker.
+        is_patched = image[plan.blob_offset : plan.blob_offset + len(MAGIC)] == MAGIC
         if is_patched:
             image = self._without_patch(image)
         if image != plan.image:
@@ -210,7 +210,7 @@ class Target:
 
         Every blob version stores these at the same offsets.
         """
-        blob_offset = patch_plan().cave
+        blob_offset = patch_plan().blob_offset
         saved_start = blob_offset + patch_plan().symbols["saved"]
         length = struct.unpack_from("<I", image, blob_offset + 12)[0]  # at byte 12 of the blob
         saved = image[saved_start : saved_start + len(patch_plan().patches) * _SAVED.size]
@@ -221,7 +221,7 @@ class Target:
 
     def _without_patch(self, image: bytes) -> bytes:
         """Return a copy of a patched vDSO image with the jumps and the injected code reverted."""
-        blob_offset = patch_plan().cave
+        blob_offset = patch_plan().blob_offset
         length, saved_words = self._header(image)
         clean = bytearray(image)
         for offset, word in saved_words:
@@ -231,9 +231,9 @@ class Target:
 
     def extent(self) -> tuple[int, int]:
         """Return the absolute start and end addresses of the injected code."""
-        start = self.base + patch_plan().cave
+        start = self.base + patch_plan().blob_offset
         # The blob stores its own length at byte 12.
-        return start, start + struct.unpack("<I", self.read(patch_plan().cave + 12, 4))[0]
+        return start, start + struct.unpack("<I", self.read(patch_plan().blob_offset + 12, 4))[0]
 
     def has_jumps(self) -> bool:
         """Return whether all function entries jump to the injected code."""
@@ -248,22 +248,24 @@ class Target:
         return Line.unpack(self._read_block(self._active_block_index()))
 
     def _active_block_index(self) -> int:
-        """Read which slot of the ring of skew parameters, in the injected code at ``cave``, is active."""
-        return self.read(patch_plan().cave + patch_plan().symbols["index"], 1)[0] % RING
+        """Read which slot of the ring of skew parameters in the injected code is active."""
+        return self.read(patch_plan().blob_offset + patch_plan().symbols["index"], 1)[0] % RING
 
     def _read_block(self, index: int) -> bytes:
-        """Read one slot of the ring of skew parameters, which is in the injected code at offset ``cave``."""
-        return self.read(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, BLOCK.size)
+        """Read one slot of the ring of skew parameters, which is in the injected code."""
+        return self.read(
+            patch_plan().blob_offset + patch_plan().symbols["ring"] + index * BLOCK.size, BLOCK.size
+        )
 
     # -- changes
 
     def write_blob(self, line: Line) -> None:
         """Inject the clock skew code with the parameters ``line``, without redirecting any function yet."""
-        # The parameters go into the first slot of the code's ring. ``cave`` is the code's offset in the vDSO.
+        # The parameters go into the first slot of the code's ring.
         blob = bytearray(patch_plan().blob)
         ring = patch_plan().symbols["ring"]
         blob[ring : ring + BLOCK.size] = line.pack(_tai_ahead())
-        self.write(patch_plan().cave, bytes(blob))
+        self.write(patch_plan().blob_offset, bytes(blob))
 
     def update(self, line: Line) -> bool:
         """Switch all threads to the clock skew ``line`` atomically; return False if it was already active."""
@@ -272,8 +274,8 @@ class Target:
             return False
         # Fill the next block of the ring first; writing the one-byte index then activates it.
         index = (index + 1) % RING
-        self.write(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, block)
-        self.write(patch_plan().cave + patch_plan().symbols["index"], bytes([index]))
+        self.write(patch_plan().blob_offset + patch_plan().symbols["ring"] + index * BLOCK.size, block)
+        self.write(patch_plan().blob_offset + patch_plan().symbols["index"], bytes([index]))
         return True
 
     def install_jumps(self) -> None:
@@ -292,7 +294,7 @@ class Target:
 
         The magic marker goes last, so that a partly erased blob is still recognized.
         """
-        blob_offset = patch_plan().cave
+        blob_offset = patch_plan().blob_offset
         start, stop = self.extent()
         clean = patch_plan().image[blob_offset : blob_offset + stop - start]
         self.write(blob_offset + len(MAGIC), clean[len(MAGIC) :])

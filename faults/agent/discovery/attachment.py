@@ -75,7 +75,7 @@ class AttachedNodes:
 
     def places(self) -> list[NodeLocation]:
         """Return the locations of all discovered nodes."""
-        return [_location(node) for node in self._nodes.all.values() if node.place.found]
+        return [_location(node) for node in self._nodes.all.values() if node.place.is_discovered]
 
     def in_host_namespace(self, place: NodeLocation) -> bool:
         """Return whether a node is in the agent's or host's network namespace, which outlives it."""
@@ -94,9 +94,8 @@ class AttachedNodes:
             in_host_namespace = os.stat(processes.namespace).st_ino in self._host_namespaces
         except OSError:
             return None  # it has ended meanwhile
-        # ``doubts`` counts those consecutive polls.
-        place.doubts = place.doubts + 1 if in_host_namespace else 0
-        return None if 0 < place.doubts < _SCANS_TO_CONFIRM else processes
+        place.host_namespace_polls = place.host_namespace_polls + 1 if in_host_namespace else 0
+        return None if 0 < place.host_namespace_polls < _SCANS_TO_CONFIRM else processes
 
     def renew(self, node: Node) -> None:
         """Update the log path after the node's container was recreated under the same name."""
@@ -116,10 +115,10 @@ class AttachedNodes:
     def _mark_shared(self, nodes: Iterable[Node]) -> bool:
         """Mark each node whose namespace the host or another node uses; return whether any mark changed.
 
-        Only discovered nodes (``place.found``) are considered. One that has no namespace now (``away``) is
+        Only discovered nodes are considered. One that has no namespace now (``away``) is
         marked as not shared, which does not count as a change.
         """
-        locations = [_location(node) for node in nodes if node.place.found]
+        locations = [_location(node) for node in nodes if node.place.is_discovered]
         nodes_per_namespace: dict[int, int] = {}
         for location in locations:
             nodes_per_namespace[location.inode] = nodes_per_namespace.get(location.inode, 0) + 1
@@ -157,8 +156,8 @@ class AttachedNodes:
         # Only a node whose container the runner can replace may be absent or have a running version.
         node.absent = spec.replaceable and bool(raw.get("absent"))
         node.version = (string_field(raw, "running") or spec.version) if spec.replaceable else None
-        node.begun = not node.absent  # a present node counts as started
-        location.nothing = undiscoverable  # this suspends discovery
+        node.start_requested = not node.absent  # a present node counts as started
+        location.is_discovery_suspended = undiscoverable
         if node.absent:
             location.addresses = (_placeholder_address(spec.name),)
         # A node is restarted by the agent (``run``), by a host command (``back``) or by its supervisor.
@@ -166,12 +165,12 @@ class AttachedNodes:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
             )
-        # ``revival`` holds what is needed to restart the node after a kill, even if the agent dies.
+        # Record what is needed to restart the node after a kill, even if the agent dies.
         if spec.back:
-            node.revival = RestartRecord(self._undo, location, {"back": list(spec.back)})
+            node.restart_record = RestartRecord(self._undo, location, {"back": list(spec.back)})
         elif spec.run:
             start_settings = {"argv": list(spec.run), "env": dict(spec.env), "cwd": spec.cwd, "log": spec.log}
-            node.revival = RestartRecord(self._undo, location, start_settings)
+            node.restart_record = RestartRecord(self._undo, location, start_settings)
         return node
 
     def _locate(self, node: Node) -> None:

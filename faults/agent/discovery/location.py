@@ -66,7 +66,8 @@ class NodeLocation:
     the host, the agent or another node uses the same namespace.
     """
 
-    found = True
+    is_discovered = True
+    """The node belongs to an existing network. The local driver's nodes have a ``LabLocation`` instead."""
 
     def __init__(
         self, name: str, what: Description, *, ports: Ports = _NO_PORTS, addresses: Sequence[str] = ()
@@ -77,14 +78,14 @@ class NodeLocation:
         """
         self.name = name
         self.what = what
-        self.nothing = False
+        self.is_discovery_suspended = False
         """Whether the node was removed externally and has no replacement yet."""
         self.ports = ports
-        self.given = tuple(addresses)
+        self.configured_addresses = tuple(addresses)
         self.namespace = _NO_NAMESPACE
         self.inode = 0
-        self.addresses: tuple[str, ...] = self.given
-        self.beside: tuple[str, ...] = ()
+        self.addresses: tuple[str, ...] = self.configured_addresses
+        self.link_local_addresses: tuple[str, ...] = ()
         """Link-local IPv6 addresses. They are not reported, but partitions cover them."""
         self.undeclared: tuple[str, ...] = ()
         """Namespace addresses other than the configured ones. They are monitored but not partitioned."""
@@ -95,7 +96,7 @@ class NodeLocation:
         """A pod's pause process, which holds its namespaces open."""
         self.containers = PodContainers()
         self._related_pids: dict[int, int] = {}
-        self.doubts = 0
+        self.host_namespace_polls = 0
         """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
         self._next_query_at = 0.0
         self._netlink: Netlink | None = None
@@ -136,18 +137,18 @@ class NodeLocation:
     def others(self) -> tuple[str, ...]:
         """The other source addresses that the node may use.
 
-        These are its secondary and link-local (``beside``) addresses and, in a private namespace, the
+        These are its secondary and link-local addresses and, in a private namespace, the
         addresses that were not configured.
         """
-        return (*self.addresses[1:], *self.beside, *(self.undeclared if self.own else ()))
+        return (*self.addresses[1:], *self.link_local_addresses, *(self.undeclared if self.own else ()))
 
     def reset(self, what: Description | None) -> None:
         """Reset the location and set a new description for ``discover``. None suspends discovery."""
         self.leave()
-        self.nothing = what is None
+        self.is_discovery_suspended = what is None
         self.what = what or self.what
         self.main = self.group = self.sandbox = None
-        self._related_pids, self.doubts = {}, 0
+        self._related_pids, self.host_namespace_polls = {}, 0
 
     def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Discover the node's processes, falling back on its last main process if that still runs.
@@ -155,8 +156,7 @@ class NodeLocation:
         Returns None if the node is absent. ``foreign`` has the processes that never belong to a node. Raises
         ValueError as ``find`` does.
         """
-        # ``nothing``: the node was removed, and discovery is suspended until it has a replacement.
-        if self.nothing:
+        if self.is_discovery_suspended:
             return None
         running_main = self._running_main(foreign)
         if running_main and self.what.way == "command":
@@ -234,17 +234,18 @@ class NodeLocation:
         if self._netlink is None:
             return False
         global_addresses, link_local = _read_addresses(self._netlink)
-        # Configured addresses (``given``) never change. Only the other addresses are recorded.
-        if self.given:
+        # Configured addresses never change. Only the other addresses are recorded.
+        if self.configured_addresses:
             self.undeclared = tuple(
-                address for address in (*global_addresses, *link_local) if address not in self.given
+                address
+                for address in (*global_addresses, *link_local)
+                if address not in self.configured_addresses
             )
             return False
-        # ``beside`` holds the link-local addresses.
-        is_unchanged = (global_addresses, link_local) == (self.addresses, self.beside)
+        is_unchanged = (global_addresses, link_local) == (self.addresses, self.link_local_addresses)
         if is_unchanged or not (global_addresses or link_local):
             return False
-        self.addresses, self.beside = global_addresses or self.addresses, link_local
+        self.addresses, self.link_local_addresses = global_addresses or self.addresses, link_local
         return True
 
     def leave(self) -> None:

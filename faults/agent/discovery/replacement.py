@@ -25,7 +25,7 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
     if not node.spec.replaceable or not needs_new_container:
         return False
     node.replacement = PendingReplacement(version, node.wipe_due, resume)
-    node.expected = True  # an exit is no crash now: a supervisor may have restarted the old container
+    node.is_exit_expected = True  # a supervisor may have restarted the old container
     emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None, done=False)
     node.wipe_due = None
     return True
@@ -57,8 +57,8 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
         emit("wiped", node=node.name, gone=gone, why=why, at=pending.wiped_at)
     node.released_at = now()  # so that exits of the old container's processes do not count as crashes
     # Do not start a node that must be down or is being terminated.
-    if not node.unwanted:
-        node.expected = False  # from now on, an exit is unexpected again
+    if not node.must_stop:
+        node.is_exit_expected = False
         pending.resume()
 
 

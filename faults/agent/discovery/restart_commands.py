@@ -119,9 +119,9 @@ def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorSt
     """End the wait for a started node if it has exited unseen; return whether it has.
 
     ``crashed`` receives the exit code. An exit does not count if a process of the node is known, or if the
-    node is meant to be down (``unwanted``).
+    node is meant to be down.
     """
-    if state.status not in ("exited", "restarting") or node.pid is not None or node.unwanted:
+    if state.status not in ("exited", "restarting") or node.pid is not None or node.must_stop:
         return False
     node.awaited = None
     crashed(state.code)
@@ -201,18 +201,18 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
 
 def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
     """Queue a host command for the node, and start it if no other is queued."""
-    node.orders.append(command)
-    if len(node.orders) == 1:
+    node.command_queue.append(command)
+    if len(node.command_queue) == 1:
         _run_next(loop, node)
 
 
 def _run_next(loop: Loop, node: Node) -> None:
-    """Start the first command in the node's queue (``orders``) that is still needed."""
-    while node.orders and not node.orders[0].wanted():
-        node.orders.pop(0)
-    if not node.orders:
+    """Start the first command in the node's queue that is still needed."""
+    while node.command_queue and not node.command_queue[0].wanted():
+        node.command_queue.pop(0)
+    if not node.command_queue:
         return
-    command = node.orders[0]
+    command = node.command_queue[0]
 
     def on_exit() -> None:
         """Reap the host command, pass on its last line of output if it succeeded, and finish it."""
@@ -227,7 +227,7 @@ def _run_next(loop: Loop, node: Node) -> None:
 
     def finish(error: str | None) -> None:
         command.ended(error)  # first, so that a command that it queues does not start twice
-        node.orders.pop(0)
+        node.command_queue.pop(0)
         _run_next(loop, node)
 
     if command.delegate:  # the runner performs the command, and enforces its timeout
@@ -248,8 +248,8 @@ def is_stopping(node: Node) -> bool:
     """Return whether a replacement or the ``down`` command is running, and so will stop any new process."""
     if node.replacement is not None:
         return True
-    # ``orders`` is the node's queue of host commands, of which the first is running.
-    return bool(node.spec.down and node.orders and node.orders[0].argv == node.spec.down)
+    # The first command in the queue is the one that is running.
+    return bool(node.spec.down and node.command_queue and node.command_queue[0].argv == node.spec.down)
 
 
 def finish_wait(node: Node, pid: int | None) -> None:

@@ -86,8 +86,8 @@ class NodeTracker:
         released = []
         for name, description in wanted.items():
             node, location = self._nodes[name], _location(self._nodes[name])
-            # Skip an unchanged description. ``nothing`` means that the node currently has none.
-            current_description = None if location.nothing else location.what
+            # Skip an unchanged description. While discovery is suspended, the node has none.
+            current_description = None if location.is_discovery_suspended else location.what
             if description == current_description:
                 continue
             self._clocks.leave(node)
@@ -98,8 +98,8 @@ class NodeTracker:
             location.reset(description)
             node.known = {}
             self._checked_at.pop(name, None)
-            if node.revival:  # an open undo record for a kill must use the new description
-                node.revival.follow()
+            if node.restart_record:  # an open undo record for a kill must use the new description
+                node.restart_record.follow()
         self.poll()
         absent = [node for node in released if node.place.away]
         if absent:
@@ -116,9 +116,9 @@ class NodeTracker:
         """
         nodes = [self._nodes[name] for name in names]
         for node in nodes:
-            node.begun = False  # a stopped node is restarted on its new host
-            if node.revival:
-                node.revival.done()  # discard the undo record that would restart it on this host
+            node.start_requested = False  # a stopped node is restarted on its new host
+            if node.restart_record:
+                node.restart_record.done()  # discard the undo record that would restart it on this host
 
         def make_peers(problems: list[str]) -> None:
             """Release the nodes' processes and namespaces, and list the nodes as remote instead."""
@@ -153,17 +153,17 @@ class NodeTracker:
     def _any_down(self) -> bool:
         """Return whether a discovered node is down or being replaced; its supervisor may restart it."""
         return any(
-            node.place.found and (node.want.status == DOWN or node.replacement)
+            node.place.is_discovered and (node.want.status == DOWN or node.replacement)
             for node in self._nodes.all.values()
         )
 
     def poll(self) -> None:
-        """Check every discovered node (``place.found``) for a new location or new processes.
+        """Check every discovered node for a new location or new processes.
 
         Active faults are reapplied as needed. The callback ``moved`` runs if a location has changed, or the
         processes of a node in a shared namespace have.
         """
-        nodes = [polled for polled in self._nodes.all.values() if polled.place.found]
+        nodes = [polled for polled in self._nodes.all.values() if polled.place.is_discovered]
         changes = {polled.name: change for polled in nodes if (change := self._check_location(polled))}
         if self._attached.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
@@ -272,11 +272,11 @@ class NodeTracker:
         if main is not None:
             self._nodes.watch_main(node.name, main.pid)
             # A parent other than init or the agent is taken as the supervisor. Nothing is recorded while the
-            # node must be down or is being terminated (``unwanted``).
-            if main.parent not in (0, 1, self._own_pid) and main.pid == node.pid and not node.unwanted:
+            # node must be down or is being terminated.
+            if main.parent not in (0, 1, self._own_pid) and main.pid == node.pid and not node.must_stop:
                 node.supervisor, node.command = main.parent, command_line(main.pid)
-            if node.revival and not node.unwanted:
-                node.revival.capture_identity(main)
+            if node.restart_record and not node.must_stop:
+                node.restart_record.capture_identity(main)
 
     def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
         """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
@@ -285,7 +285,7 @@ class NodeTracker:
             return
         started_at = min(map(start_time, new_members))
         # The node is down or has exited, so the new process shows the supervisor's restart delay.
-        if node.unwanted or node.ended_at is not None:
+        if node.must_stop or node.ended_at is not None:
             node.supervisor_s = max(0.0, started_at - (node.ended_at or started_at))
         elif any(
             member.parent == node.supervisor and command_line(member.pid) == node.command
@@ -299,7 +299,8 @@ class NodeTracker:
                 member.pid for member in members if (member.pid, member.parent) == (node.pid, self._own_pid)
             ]
             for own_pid in agent_instance_pids:
-                node.expected, node.released_at = True, now()  # so that the exit does not count as a crash
+                node.is_exit_expected = True
+                node.released_at = now()
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(own_pid, signal.SIGKILL)
 

@@ -159,7 +159,9 @@ class Monitor:
     def _do_processes(self, request: Request) -> None:
         """Reply with the process state of each requested node."""
         at = monotonic()
-        summaries = summarize_processes(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
+        summaries = summarize_processes(
+            self._nodes.select(request.fields.get("nodes")), self._nodes.own_namespace_inode
+        )
         request.ok({"at": at, "nodes": {name: summary.state for name, summary in summaries.items()}})
 
     def _do_survey(self, request: Request) -> None:
@@ -193,8 +195,8 @@ class Monitor:
         partition = request.fields["of"]
         pairs = crossing(partition["blocks"], [cut_entry[:2] for cut_entry in partition["cut"]])
         ports = ports_between(partition["blocks"], partition["cut"])
-        # Only local nodes can be inspected; ``far`` holds the nodes on other hosts.
-        names = list({name for pair in pairs for name in pair if name not in self._nodes.far})
+        # Only local nodes can be inspected.
+        names = list({name for pair in pairs for name in pair if name not in self._nodes.remote})
 
         def scan() -> Task[dict[str, Any]]:
             table = yield from self._sockets.table(names)

@@ -98,13 +98,13 @@ class WatchedNodes:
 
     def __init__(self) -> None:
         self._own_namespace_fd = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        self.home = os.fstat(self._own_namespace_fd).st_ino
+        self.own_namespace_inode = os.fstat(self._own_namespace_fd).st_ino
         """The inode of the monitor process's own network namespace."""
         self._nodes: dict[str, WatchedNode] = {}
         self._listeners: list[Callable[[frozenset[str]], None]] = []
-        self.own: set[tuple[str, int]] = set()
+        self.probe_connections: set[tuple[str, int]] = set()
         self._own_udp: set[tuple[str, int]] = set()
-        self.far: dict[str, WatchedNode] = {}
+        self.remote: dict[str, WatchedNode] = {}
         """Nodes on other hosts. They have negative indexes and no namespace descriptor."""
         self.ports: Mapping[str, Ports] = {}
         """The declared ports of all nodes, including nodes on other hosts."""
@@ -183,7 +183,7 @@ class WatchedNodes:
                 slot=slot,
                 others=tuple(others),
             )
-        previous, self.far = self.far, remote
+        previous, self.remote = self.remote, remote
         changed = frozenset(
             other for other in previous.keys() | remote.keys() if previous.get(other) != remote.get(other)
         )

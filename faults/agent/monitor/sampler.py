@@ -54,12 +54,12 @@ class _Target:
 
     __slots__ = (
         "body",
+        "due_at",
         "entry",
         "exchange",
         "height",
         "key",
-        "next",
-        "next_height",
+        "next_height_query",
         "outcome",
         "outcome_sent",
         "sent",
@@ -71,27 +71,27 @@ class _Target:
         self.outcome: QueryResult | None = None  # not yet reported
         self.sent = self.outcome_sent = 0.0  # when the rounds of the last request and of ``outcome`` began
         self.body: bytes | None = None  # last reported
-        self.next = 0.0  # when it is due again
-        self.next_height: tuple[int | str, Query] | None = None  # the next height to query
+        self.due_at = 0.0
+        self.next_height_query: tuple[int | str, Query] | None = None  # a height and its query
         self.height: int | str | None = None  # last queried
 
-    def due(self, now: float, every: float) -> Query | None:
+    def take_due_query(self, now: float, every: float) -> Query | None:
         """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart.
 
         A query that is due within half an interval is sent in this round.
         """
-        entry, due_at, is_in_flight = self.entry, self.next, self.exchange is not None
+        entry, due_at, is_in_flight = self.entry, self.due_at, self.exchange is not None
         if is_in_flight or now < due_at - every / 2:
             return None
         query = entry.question
         # A query by block height needs a new height, and its previous outcome must have been reported.
         if entry.by_height:
-            if self.next_height is None or self.outcome is not None:
+            if self.next_height_query is None or self.outcome is not None:
                 return None
-            (self.height, query), self.next_height = self.next_height, None
+            (self.height, query), self.next_height_query = self.next_height_query, None
         if entry.every is not None:
             # The query has its own interval. Keep its schedule, but do not catch up on missed intervals.
-            self.next = max(due_at, now - entry.every) + entry.every
+            self.due_at = max(due_at, now - entry.every) + entry.every
         return query
 
 
@@ -169,7 +169,7 @@ class RoundObserver:
             if key in targets
         }
         for key, height_query in queries.items():
-            targets[key].next_height = height_query
+            targets[key].next_height_query = height_query
         return [key for key in of if key not in queries]
 
     def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
@@ -187,7 +187,7 @@ class RoundObserver:
         for target, new_definition in amended:
             # A query that could not be sent so far becomes due now, instead of after its own interval.
             if target.entry.is_incomplete:
-                target.next = self._round_due_at
+                target.due_at = self._round_due_at
             target.entry = new_definition
 
     def _begin_round(self, due_at: float) -> None:
@@ -211,14 +211,14 @@ class RoundObserver:
             self._loop.at(now + _EMIT_FRACTION * (next_round_at - now), lambda: self._close(round_id)),
         ]
         self._current_processes = (
-            summarize_processes(self._nodes, self._nodes.home) if config.processes else {}
+            summarize_processes(self._nodes, self._nodes.own_namespace_inode) if config.processes else {}
         )
         self._table = None
         self._pending_parts = 1  # sending the queries is one part
         self._round_due_at = due_at
         # Only small single-host networks are scanned, and less often while no fault is near.
         is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
-        if config.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+        if config.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.remote:
             self._scanned_at = now
             self._start_scan(round_id)
         # A large network without recent changes reads its connections less often.
@@ -276,15 +276,15 @@ class RoundObserver:
         config = self._config
         assert config is not None
         for target in self._targets:
-            query = target.due(self._round_due_at, config.every)
+            query = target.take_due_query(self._round_due_at, config.every)
             if query is not None:
                 self._pending_parts += 1
                 timeout = target.entry.timeout or config.timeout
                 target.sent = self._round_started_at
                 exchange = self._router.ask(query, timeout, self._outcome_callback(round_id, target))
                 target.exchange = exchange if exchange.done is not None else None  # may fail immediately
-            # The query is still in flight from an earlier round. ``seldom`` queries may skip rounds.
-            elif target.exchange is not None and not target.entry.seldom:
+            # The query is still in flight from an earlier round.
+            elif target.exchange is not None and not target.entry.may_skip_rounds:
                 self._pending_parts += 1
                 target.exchange.done = self._outcome_callback(round_id, target)
         self._part_done(round_id)
@@ -297,7 +297,7 @@ class RoundObserver:
             # A refused connection cost the node no work, and the node may be back long before the query's
             # next due time. So the query becomes due again at once.
             if outcome.why == "refused":
-                target.next = self._round_due_at
+                target.due_at = self._round_due_at
             self._part_done(round_id)
 
         return record_outcome
@@ -320,7 +320,7 @@ class RoundObserver:
         now = monotonic()
         for target in self._targets:
             timeout = target.entry.timeout or config.timeout
-            if target.exchange is not None and now - target.exchange.asked >= timeout:
+            if target.exchange is not None and now - target.exchange.started_at >= timeout:
                 target.exchange.expire()
         if self._is_backlogged():
             return
@@ -382,7 +382,7 @@ class RoundObserver:
             # Responses from before a restart are void, so the changed nodes' queries become due at once.
             for target in self._targets:
                 if target.entry.node in changed and target.entry.node in previous:
-                    target.next = self._round_due_at
+                    target.due_at = self._round_due_at
         return {
             "processes": {name: summary.state for name, summary in changed.items()},
             "born": {name: summary.start_time() for name, summary in changed.items()},

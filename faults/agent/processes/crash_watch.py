@@ -164,7 +164,9 @@ class CrashWatch:
                 for process in tree.processes.values():
                     process.paused_s += scanned_at - self._scanned_at
             # The program does not count as missing while the node is down, being terminated, or paused.
-            stopped = node.unwanted or node.expected or node.pid is None or node.want.status == PAUSED
+            stopped = (
+                node.must_stop or node.is_exit_expected or node.pid is None or node.want.status == PAUSED
+            )
             if stopped or any(watched.is_program for watched in tree.processes.values()):
                 tree.program_seen = scanned_at
         self._scanned_at = scanned_at
@@ -203,7 +205,7 @@ class CrashWatch:
     def _watch(self, node: Node, pid: int) -> None:
         """Start watching a node's process through a pidfd, unless it is watched or the node is stopping."""
         tree = self._trees.get(node.name)
-        if node.unwanted or (tree and pid in tree.processes):
+        if node.must_stop or (tree and pid in tree.processes):
             return
         member = read(pid, self._excluded)
         if member is None:  # it has exited, or is not a node's process
@@ -245,7 +247,7 @@ class CrashWatch:
         node = tree.node
         # Ignore exits that the agent caused (``released_at`` is when it last killed or released the node's
         # processes), and that of the main process, which is reported elsewhere.
-        by_fault = node.unwanted or node.expected or process.seen <= node.released_at
+        by_fault = node.must_stop or node.is_exit_expected or process.seen <= node.released_at
         if by_fault or process.main or process.pid == node.pid:
             return
         exit_facts = tree.describe(process, code)

@@ -118,7 +118,7 @@ class Nodes:
 
     def is_new(self, node: Node, member: Member) -> bool:
         """Return whether a process of an attached node has appeared since the last scan."""
-        is_attached = node.place.found
+        is_attached = node.place.is_discovered
         # ``known`` maps the pids of the last scan to their start times.
         return is_attached and node.known.get(member.pid) != member.started
 
@@ -130,23 +130,24 @@ class Nodes:
         ``why`` is the reason that events report, such as ``first`` or ``heal``.
         """
         node = self.all[name]
-        node.begun = True  # until a permanent stop
+        node.start_requested = True  # until a permanent stop
         callback = done or _ignore_start
-        # The node's container has yet to be created. ``unwanted``: it must be down or is being terminated.
+        # The node's container has yet to be created.
         if node.absent:
-            if not node.unwanted:
+            if not node.must_stop:
                 self._bring_up(node, why)
             callback(name, None, None)
         elif not node.startable:
             text = f"{name} was not started by Seatrial and has no 'run' command to start it with"
             callback(name, None, text)
-        elif node.unwanted:
+        elif node.must_stop:
             callback(name, None, None)
         elif _is_running(node) or node.starting or node.awaited:
             callback(name, node.pid, f"{name} is already running")
         elif self.storage.is_busy(name):
             self.storage.when_idle(
-                name, lambda: self.start(name, why, done) if node.begun else callback(name, None, None)
+                name,
+                lambda: self.start(name, why, done) if node.start_requested else callback(name, None, None),
             )
         # ``back`` is the host command that restarts an attached node.
         elif node.spec.back:
@@ -158,9 +159,9 @@ class Nodes:
             overdue = None if delegate else partial(self._start_overdue, node)
             run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
         else:
-            # The agent starts the process itself. ``logged`` is the log's size before this start.
+            # The agent starts the process itself.
             self._stop_timer(node)
-            node.logged = size(node.spec.log) if node.spec.log else 0
+            node.log_size_at_start = size(node.spec.log) if node.spec.log else 0
             try:
                 if why == "first":
                     self.volumes.mount(name, node.spec.data, node.spec.disk)
@@ -184,13 +185,13 @@ class Nodes:
         node.starting = False
         if pid is not None:
             version_field = {} if node.version is None else {"version": node.version}
-            log_size_field = {} if node.logged is None else {"logged": node.logged}
+            log_size_field = {} if node.log_size_at_start is None else {"logged": node.log_size_at_start}
             self._emit("started", node=node.name, pid=pid, why=reason, **log_size_field, **version_field)
             node.ended_at = None
             self.started(node.name)
             # The node runs again, so the undo record for restarting it is no longer needed.
-            if node.revival:
-                node.revival.done()
+            if node.restart_record:
+                node.restart_record.done()
         elif error is not None and (reason != "first" or node.spec.replaceable):
             command_field = {"command": "start"} if isinstance(error, CommandFailure) else {}
             self._emit("problem", text=error, node=node.name, **command_field)
@@ -211,16 +212,16 @@ class Nodes:
         log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
         self._emit("exited", node=node.name, pid=None, code=code, expected=False, **log_size_field)
         # The node was started again, so the undo record for restarting it is no longer needed.
-        if node.revival:
-            node.revival.done()
+        if node.restart_record:
+            node.restart_record.done()
         done(node.name, None, None)
 
     def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
         """Record a newly forked main process, and watch for its exit unless a spawner reports that."""
         node.pid, node.pidfd = pid, pidfd
-        node.silent = False  # its exit is to be reported
+        node.failed_before_exec = False
         # The exit is expected if the node must already be down or is being terminated.
-        node.expected = node.unwanted
+        node.is_exit_expected = node.must_stop
         node.started_at = now()
         if isinstance(node.place, NodeLocation):
             node.place.record_start(pid)
@@ -236,10 +237,11 @@ class Nodes:
             node.pidfd = syscalls.pidfd_open(pid)
         except OSError:
             return
-        # The exit is expected if the node must be down or is being stopped (``unwanted``, ``is_stopping``).
-        node.pid, node.expected, node.silent = pid, node.unwanted or is_stopping(node), False
+        node.is_exit_expected = node.must_stop or is_stopping(node)
+        node.pid = pid
+        node.failed_before_exec = False
         self._loop.when_readable(node.pidfd, partial(self.exited, name, pid, code=None))
-        if not node.unwanted:
+        if not node.must_stop:
             finish_wait(node, pid)
 
     def leave(self, node: Node) -> None:
@@ -272,9 +274,9 @@ class Nodes:
         node = self.all.get(name)
         if node is None or node.pid != pid:
             return
-        # Handle the pending result of exec first. It sets ``silent`` if the program never ran.
-        if node.reach:
-            node.reach()
+        # Handle the pending result of exec first. It sets ``failed_before_exec`` if the program never ran.
+        if node.exec_callback:
+            node.exec_callback()
         if node.pidfd is not None:
             self._loop.forget(node.pidfd)
             os.close(node.pidfd)
@@ -282,10 +284,12 @@ class Nodes:
         node.ended_at = now()
         node.exit_count += 1
         self.audit.explain(pid)  # so that this exit is not also reported as a failed start
-        if not node.silent:
+        if not node.failed_before_exec:
             log_size_field = {"logged": size(node.spec.log)} if node.spec.log else {}
-            self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **log_size_field)
-        if node.begun and not node.unwanted and node.spec.restarts == "always":
+            self._emit(
+                "exited", node=name, pid=pid, code=code, expected=node.is_exit_expected, **log_size_field
+            )
+        if node.start_requested and not node.must_stop and node.spec.restarts == "always":
             # Restart with a growing delay, which is reset once a process has run for ``_SETTLED_S``.
             lived_s = now() - node.started_at
             node.back_off = 0 if lived_s > _SETTLED_S else node.back_off
@@ -296,7 +300,7 @@ class Nodes:
     def _auto_restart(self, node: Node) -> None:
         """Restart a node under its restart policy, unless it was stopped for good or is already started."""
         node.timer = None
-        if node.begun and node.pid is None and not node.starting:
+        if node.start_requested and node.pid is None and not node.starting:
             self.start(node.name, "supervisor")
 
     def _stop_timer(self, node: Node) -> None:
@@ -345,7 +349,12 @@ class Nodes:
             if node.spec.replaceable and (new.version or node.spec.version) == node.version:
                 continue  # the node was upgraded before it moved to this host
             # Restart a started node for its new version. One that is or was down gets it at its next start.
-            if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
+            if (
+                new.version != old.version
+                and old.status != DOWN
+                and node.start_requested
+                and not node.must_stop
+            ):
                 on_stopped = partial(self._restart_after_stop, "upgrade", node, False)
                 self._begin_task(
                     node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S)
@@ -405,11 +414,11 @@ class Nodes:
 
     def _bring_up(self, node: Node, reason: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
-        is_attached = node.place.found
+        is_attached = node.place.is_discovered
         # An attached node that the agent has no command to start can only be restarted externally.
         needs_supervisor = is_attached and not node.startable
-        # Leave a node alone if it was never started or was stopped for good (not ``begun``).
-        if not node.begun or not (node.startable or node.spec.supervised or needs_supervisor):
+        # Leave a node alone if it was never started or was stopped for good.
+        if not node.start_requested or not (node.startable or node.spec.supervised or needs_supervisor):
             return
         # If the runner must replace the node's container first, this method is called again afterwards.
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
@@ -462,8 +471,7 @@ class Nodes:
             awaits_agent_restart = node.awaited is not None and node.startable
             return node.task is not None or node.starting or awaits_agent_restart
 
-        # ``place.found``: the node was discovered in an existing network, not created by the local driver.
-        attached_nodes = [node for node in self.all.values() if node.place.found]
+        attached_nodes = [node for node in self.all.values() if node.place.is_discovered]
         busy = any(has_pending_operation(node) for node in attached_nodes)
         if busy and patience_s > 0:
             self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
@@ -493,19 +501,19 @@ class Nodes:
         """End the nodes' processes and start them again, whatever their restart policy.
 
         ``wipes`` also erases their data. A node that a ``down`` fault keeps down is started when that fault
-        ends. Nodes that were never started (not ``begun``) stay as they are.
+        ends. Nodes that were never started stay as they are.
         """
         signum = signal_number(name_of_signal)
         for name in names:
             node = self.all[name]
-            if node.begun and not isinstance(node.task, TerminateTask):
+            if node.start_requested and not isinstance(node.task, TerminateTask):
                 on_stopped = partial(self._restart_after_stop, "restart", node, wipes)
                 # Processes that start from now on belong to a supervisor's restart, and are spared.
                 spare_after = None if node.forked else _boot_ticks()
                 self._begin_task(
                     node, TerminateTask(since, on_stopped, signum, now() + _ESCALATE_S, spare_after)
                 )
-            elif node.begun and wipes:
+            elif node.start_requested and wipes:
                 reason = "not wiped, because an earlier step was still stopping the node"
                 self._emit("wiped", node=name, gone=None, why=reason)
 
@@ -514,7 +522,7 @@ class Nodes:
         self.storage.perform(node)
         if wipes:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
-            if node.place.found and self.members([node])[node.name]:
+            if node.place.is_discovered and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
                 retry = partial(self._restart_after_stop, reason, node, wipes)
@@ -532,7 +540,7 @@ class Nodes:
         signum = signal_number(name_of_signal)
         for name in sorted(remaining):
             node = self.all[name]
-            node.begun = False  # prevents any restart
+            node.start_requested = False  # prevents any restart
             on_stopped = partial(_count_stopped, name, remaining, done)
             self._begin_task(node, TerminateTask(now(), on_stopped, signum, force_at=now() + within))
 
@@ -543,10 +551,10 @@ class Nodes:
 
         A termination is refused if the undo record for restarting the node cannot be written.
         """
-        # ``revival`` describes how to restart an attached node if the agent dies.
-        if isinstance(task, TerminateTask) and node.revival:
+        # Record how to restart an attached node, in case the agent dies.
+        if isinstance(task, TerminateTask) and node.restart_record:
             try:
-                node.revival.record_undo()
+                node.restart_record.record_undo()
             except OSError as problem:
                 text = (
                     f"{node.name} was not killed: the undo record for restarting it cannot be written: "
@@ -561,7 +569,7 @@ class Nodes:
             node.is_start_interrupted = True
             self.audit.stopping(node)
             self._stop_timer(node)
-            node.expected, node.released_at = True, now()
+            node.is_exit_expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:
                 self._signal_main(node, signal.SIGKILL, task)
         elif isinstance(task, PauseTask):
@@ -665,6 +673,5 @@ def _is_running(node: Node) -> bool:
     """
     if node.pid is None:
         return False
-    # With a restart command (``back``), a process that is being stopped no longer counts. ``expected`` means
-    # that the agent is terminating it.
-    return not (node.spec.back and (node.expected or is_stopping(node)))
+    # With a restart command (``back``), a process that is being terminated or stopped no longer counts.
+    return not (node.spec.back and (node.is_exit_expected or is_stopping(node)))

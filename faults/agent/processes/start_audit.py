@@ -81,7 +81,7 @@ class StartAudit:
 
     def stopping(self, node: Node) -> None:
         """Begin to watch for a node's restart. Call this before its processes are signalled."""
-        is_attached = node.place.found
+        is_attached = node.place.is_discovered
         # ``spec.state`` is the host command that prints the supervisor's view of the node.
         is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
         if not is_attached or is_audited_by_runner or node.name in self._restarts:
@@ -103,9 +103,9 @@ class StartAudit:
         """Wait until the node runs again or is detached. If it runs, look for failed starts in between."""
         node = restart.node
         restart.was_down |= node.want.status == DOWN
-        is_attached = node.begun and self._nodes.get(node.name) is node
+        is_attached = node.start_requested and self._nodes.get(node.name) is node
         # The node is back if it has a new main process (``lineage[0]`` is the old one) and may keep it.
-        is_back = node.pid not in (None, *restart.lineage[:1]) and not (node.unwanted or is_stopping(node))
+        is_back = node.pid not in (None, *restart.lineage[:1]) and not (node.must_stop or is_stopping(node))
         if is_attached and not is_back:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
@@ -181,7 +181,7 @@ class StartAudit:
         elif child:
             child.code = event.value
             # A failed start exited with an error or ran the node's command, and was not killed by a fault.
-            by_fault = event.value in _SIGNALLED and any(node.unwanted for node in self._nodes.values())
+            by_fault = event.value in _SIGNALLED and any(node.must_stop for node in self._nodes.values())
             may_be_failed_start = event.value != 0 or restart.command in child.commands
             if by_fault or not may_be_failed_start:
                 del restart.children[event.pid]

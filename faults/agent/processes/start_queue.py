@@ -78,7 +78,7 @@ class Starter:
         """Start the first queued node, and leave the next one for the event loop's next turn."""
         node, ready = self._queue[0]
         # ``ready`` receives (node, pid, error). Without pid and error, the start counts as cancelled.
-        if node.unwanted:  # the node must be down, or is being terminated
+        if node.must_stop:
             ready(node, None, None)
         elif node.spec.spawner:
             self._request_fork(node, node.spec.spawner, ready)
@@ -98,8 +98,7 @@ class Starter:
             ready(node, None, f"{spec.name} has no command line")
             return
         paused = node.want.status == PAUSED
-        # An attached node keeps its original user (``revival``). A wiped one (``bare``) gets its set-up files
-        # back before exec.
+        # An attached node keeps its original user. A wiped one gets its set-up files back before exec.
         try:
             child = spawn(
                 program.run,
@@ -108,39 +107,38 @@ class Starter:
                 stdio=Stdio(stdout=spec.log, stderr=spec.log),
                 namespace=node.place.namespace,
                 held=paused or self._holder.holds(spec.name),
-                identity=node.revival.identity if node.revival else None,
-                first=partial(_restore_files, spec) if node.bare else None,
+                identity=node.restart_record.identity if node.restart_record else None,
+                first=partial(_restore_files, spec) if node.needs_setup_files else None,
                 intercept=self.interceptor.installer(spec.name) if spec.intercept else None,
             )
         except OSError as problem:
             ready(node, None, CommandFailure(f"{spec.name} cannot be started: {problem.strerror}"))
             return
         self._on_started(node, child.pid, child.pidfd)
-        # ``node.reach`` is the callback for the result of exec.
         if paused:  # it reaches exec only after it is resumed
-            node.reach = partial(self._on_exec_result, node, child, self._report_late_failure)
+            node.exec_callback = partial(self._on_exec_result, node, child, self._report_late_failure)
             self._release_when_ready(node, child.pid, child.gate, partial(ready, node, child.pid, None))
         else:
-            node.reach = partial(self._on_exec_result, node, child, ready)
+            node.exec_callback = partial(self._on_exec_result, node, child, ready)
             self._release_when_ready(node, child.pid, child.gate, _noop)
-        self._loop.when_readable(child.status, node.reach)
+        self._loop.when_readable(child.status, node.exec_callback)
 
     def _on_exec_result(self, node: Node, child: Child, ready: Ready) -> None:
         """Complete a start once the child has called exec, or has failed before it.
 
-        ``ready`` receives (node, pid, error). ``silent`` suppresses the exit event of a child that never ran,
-        and ``bare`` means that the set-up files of a wiped node are not restored yet.
+        ``ready`` receives (node, pid, error). No exit event is emitted for a child that never ran.
         """
         self._loop.forget(child.status)
         error = result_of(child.status)
         os.close(child.status)
-        node.reach = None
+        node.exec_callback = None
         if error:
-            node.silent = True
+            node.failed_before_exec = True
             ready(node, None, CommandFailure(error))
             return
-        node.bare = node.bare and not is_alive(child.pid)  # a dead child may not have finished the copy
-        if node.unwanted:
+        # A dead child may not have finished copying the set-up files.
+        node.needs_setup_files = node.needs_setup_files and not is_alive(child.pid)
+        if node.must_stop:
             ready(node, None, None)
         elif self._holder.holds(node.name) and is_alive(child.pid):
             # Adopt again after exec, so that the skew is in effect when the node is reported as started. This
@@ -163,12 +161,12 @@ class Starter:
             ready(node, None, f"{node.name}: there is no spawner {name!r}")
         else:
             try:
-                if node.bare:
+                if node.needs_setup_files:
                     _restore_files(node.spec)
             except OSError as problem:
                 ready(node, None, f"{node.name} could not be set up again: {problem}")
                 return
-            node.bare = False
+            node.needs_setup_files = False
             spawner.ask(node, partial(self._on_spawner_reply, node, ready))
 
     def _on_spawner_reply(
@@ -177,7 +175,7 @@ class Starter:
         """Register the process that a spawner has forked and release it, or report the failure.
 
         ``gate`` is the pipe on which the process waits. ``ready`` receives (node, pid, error), with neither
-        pid nor error if the start is cancelled because the node must be down (``unwanted``).
+        pid nor error if the start is cancelled because the node must be down.
         """
         if error is None:
             try:
@@ -188,7 +186,7 @@ class Starter:
             if gate is not None:
                 os.close(gate)
             ready(node, None, error)
-        elif node.unwanted:
+        elif node.must_stop:
             self._release_when_ready(node, pid, gate, partial(ready, node, None, None))
         else:
             self._release_when_ready(node, pid, gate, partial(ready, node, pid, None))
@@ -201,13 +199,13 @@ class Starter:
         """Open a held process's gate once it is in its namespace and, if necessary, traced.
 
         The gate is the pipe on which the process waits before it runs, or None if it does not wait.
-        ``callback`` is called afterwards. A node that must be down (``unwanted``) skips the waiting.
+        ``callback`` is called afterwards. A node that must be down skips the waiting.
         """
         if gate is None:
             callback()
-        elif not node.unwanted and not self._is_inside(node, pid):
+        elif not node.must_stop and not self._is_inside(node, pid):
             self._loop.after(_START_SPACING_S, partial(self._release_when_ready, node, pid, gate, callback))
-        elif not node.unwanted and self._holder.holds(node.name):
+        elif not node.must_stop and self._holder.holds(node.name):
             self._holder.adopt(node.name, pid, partial(self._open_gate, node, pid, gate, callback))
         else:
             self._open_gate(node, pid, gate, callback)
@@ -224,7 +222,7 @@ class Starter:
 
         If the start was cancelled, only close the pipe, which makes the process exit.
         """
-        if not node.unwanted and node.pid == pid and node.pidfd is not None:
+        if not node.must_stop and node.pid == pid and node.pidfd is not None:
             if node.want.status == PAUSED:
                 self._pause_before_exec(node, node.pidfd)
             with contextlib.suppress(BrokenPipeError):

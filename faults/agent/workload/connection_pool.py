@@ -52,11 +52,11 @@ class Connection:
         "_response",
         "_sock",
         "_unsent",
+        "deadline",
+        "last_active_at",
         "recv",
         "send",
         "token",
-        "until",
-        "used",
     )
 
     def __init__(self, pool: Pool, sock: socket.socket, handshake: Callable[[], int] | None = None) -> None:
@@ -66,7 +66,7 @@ class Connection:
         self._response: Response | None = None  # partially received
         self._unsent = b""
         self.token: Any = None
-        self.until = self.used = monotonic()  # the request's deadline, and the time of the last activity
+        self.deadline = self.last_active_at = monotonic()
         pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._on_socket_event)
 
     @property
@@ -85,7 +85,7 @@ class Connection:
             sent = 0
         except OSError:
             return False
-        self.token, self.until = token, until
+        self.token, self.deadline = token, until
         if sent < len(data):
             self._unsent = data[sent:]
             self._pool.loop.change(self._sock.fileno(), select.EPOLLIN | select.EPOLLOUT)
@@ -105,11 +105,11 @@ class Connection:
         # Fast path: a complete response with cached headers needs no parsing. ``cached`` is (status, size).
         if self._response is None and self.token is not None:
             header_end = data.find(b"\r\n\r\n") + 4
-            cached = self._pool.heads.get(data[:header_end])
+            cached = self._pool.header_cache.get(data[:header_end])
             if cached is not None and cached[1] == len(data):
-                self.used = now = monotonic()
+                self.last_active_at = now = monotonic()
                 token, self.token = self.token, None
-                self._pool.answered(token, now, cached[0], data[header_end:])
+                self._pool.on_response(token, now, cached[0], data[header_end:])
                 self._pool.free(self)
                 return
         self._parse_response(data)
@@ -138,7 +138,7 @@ class Connection:
             self._pool.unreachable(self, reason_of(error))
             return
         self._pool.loop.change(self._sock.fileno(), awaited_events or select.EPOLLIN)
-        self.used = monotonic()
+        self.last_active_at = monotonic()
         if not awaited_events:
             self._connected = True
             self._pool.connected(self)
@@ -159,12 +159,12 @@ class Connection:
             if not data:
                 self._pool.broken(self, "reset")
             return
-        self._response, self.used = None, monotonic()
+        self._response, self.last_active_at = None, monotonic()
         token, self.token = self.token, None
-        keep_alive = response.keep and bool(data) and not self._unsent
+        keep_alive = response.keep_alive and bool(data) and not self._unsent
         if is_first_read and keep_alive:
             self._pool.cache_headers(data, response.status)
-        self._pool.answered(token, self.used, response.status, response.body)
+        self._pool.on_response(token, self.last_active_at, response.status, response.body)
         if keep_alive:
             self._pool.free(self)
         else:
@@ -190,8 +190,8 @@ class Pool:
     ) -> None:
         """Create a pool of at most ``most`` connections to the endpoint of the query ``place``."""
         self.loop, self._nodes, self._endpoint, self._max_connections = loop, nodes, place, most
-        self.answered, self._failed = answered, failed
-        self.heads: dict[bytes, tuple[int, int]] = {}
+        self.on_response, self._failed = answered, failed
+        self.header_cache: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""
         self._connections: list[Connection] = []
         self._idle: list[Connection] = []
@@ -290,9 +290,9 @@ class Pool:
         """
         header_end = answer.find(b"\r\n\r\n") + 4
         if _CONTENT_LENGTH in answer[:header_end].lower():
-            if len(self.heads) >= _HEADER_CACHE_SIZE:
-                self.heads.clear()
-            self.heads[answer[:header_end]] = status, len(answer)
+            if len(self.header_cache) >= _HEADER_CACHE_SIZE:
+                self.header_cache.clear()
+            self.header_cache[answer[:header_end]] = status, len(answer)
 
     def look(self, now: float) -> None:
         """Expire overdue requests and connections; call this several times a second."""
@@ -303,15 +303,15 @@ class Pool:
         # Only connections that are not idle can time out. Use a copy, because a timeout removes its entry.
         any_busy = len(self._idle) < len(self._connections)
         connections_to_check = self._connections[:] if any_busy else []
-        # A connection was last active at ``used``. ``token`` is its request, with the deadline ``until``.
+        # A connection's ``token`` identifies its request in flight.
         for connection in connections_to_check:
             if connection.connecting:
-                if now - connection.used > _CONNECT_TIMEOUT_S:
+                if now - connection.last_active_at > _CONNECT_TIMEOUT_S:
                     self._failure = "timeout"
                     self._discard(connection)
-            elif connection.token is not None and connection.until <= now:
+            elif connection.token is not None and connection.deadline <= now:
                 self.broken(connection, "timeout")
-        while self._idle and now - self._idle[0].used > _IDLE_S:
+        while self._idle and now - self._idle[0].last_active_at > _IDLE_S:
             self._discard(self._idle[0])
         if waiting:
             self._connect()

@@ -139,11 +139,10 @@ class Workload:
             if outcome is DONE and (readers or controls):
                 self._look_up(key, node, self._fanout)
 
-        # ``way`` is the stream's transport.
         if spec.get("register") is None:
-            stream.way = self._transports.create(spec, on_response)
+            stream.transport = self._transports.create(spec, on_response)
         else:
-            stream.way = RegisterClient(self._transports, spec, self._seed, record_outcome)
+            stream.transport = RegisterClient(self._transports, spec, self._seed, record_outcome)
         return stream
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
@@ -180,13 +179,13 @@ class Workload:
     def _poll(self) -> None:
         """Expire overdue requests, advance the self-tests, and complete a pending stop or read-back."""
         now = monotonic()
-        # ``way`` is a client's transport, and ``look`` expires its overdue requests.
+        # ``look`` expires a transport's overdue requests.
         for client in self._clients():
-            client.way.look(now)
+            client.transport.look(now)
         for control in self._controls[:]:
             control.advance(now)
             if control.finished:
-                control.way.close()
+                control.transport.close()
                 self._controls.remove(control)
         # A stop completes once every request has an outcome and no read is in flight.
         if (
@@ -203,10 +202,10 @@ class Workload:
     def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
-        # A stream's ``way`` is its transport. For a register workload, it also records the operations.
+        # The transport of a register workload also records the operations.
         by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
         for stream in self._streams:
-            if isinstance(stream.way, RegisterClient) and (operations := stream.way.report()):
+            if isinstance(stream.transport, RegisterClient) and (operations := stream.transport.report()):
                 by_node[stream.node]["operations"] = operations
         if by_node:
             fields = {
@@ -240,12 +239,12 @@ class Workload:
             chain_reader.close()
             self._chain_readers.remove(chain_reader)
         self.report()
-        # Close the transports (``way``) of those nodes' read-after-write readers and lookup self-tests.
+        # Close the transports of those nodes' read-after-write readers and lookup self-tests.
         for reader in [reader for reader in self._reads.readers if reader.node in of]:
-            reader.way.close()
+            reader.transport.close()
             self._reads.readers.remove(reader)
         for control in [control for control in self._controls if control.node in of]:
-            control.way.close()
+            control.transport.close()
             self._controls.remove(control)
 
     def stop(self, done: Callable[[dict[str, Any]], None]) -> None:
@@ -307,7 +306,7 @@ class Workload:
                 done=on_result,
             )
             # Give the read-back its transport, which reports each lookup's outcome to it.
-            read_back.way = self._find_lookup.open_transport(spec, read_back.settled)
+            read_back.transport = self._find_lookup.open_transport(spec, read_back.settled)
             read_backs.append(read_back)
             self._found_keys.append(found_keys)
         self._key_read_backs = read_backs
@@ -316,10 +315,10 @@ class Workload:
             read_back.advance()
 
     def moved(self, names: frozenset[str]) -> None:
-        """Reset the transports (``way``) to the nodes whose network namespace was replaced or removed."""
+        """Reset the transports to the nodes whose network namespace was replaced or removed."""
         for client in self._clients():
             if client.node in names:
-                client.way.reset(_REPLACED)
+                client.transport.reset(_REPLACED)
 
     def close(self) -> None:
         """Stop immediately and release all resources."""
@@ -327,7 +326,7 @@ class Workload:
         for timer in self._timers:
             timer.cancel()
         for client in self._clients():
-            client.way.close()
+            client.transport.close()
         for chain_reader in self._chain_readers:
             chain_reader.close()
         for read_back in self._key_read_backs:

@@ -44,7 +44,7 @@ class KeyReadBack:
     ) -> None:
         """Prepare a read-back that records into ``finds`` and retries missing keys until ``until``.
 
-        The caller sets the transport, ``way``, and then calls ``advance``.
+        The caller sets ``transport``, and then calls ``advance``.
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
         # The final round starts at the deadline, and may take as long as the wait before it.
@@ -62,7 +62,7 @@ class KeyReadBack:
         self._round_failed = False  # a lookup failed, so the remaining keys wait for the next round
         self._timer: MonitorTimer | None = None
         self._deadline_timer = loop.at(self._end_by, lambda: self._finish(self._failure or _TOO_LATE))
-        self.way: Transport
+        self.transport: Transport
 
     def advance(self) -> None:
         """Send lookups up to the concurrency limit."""
@@ -81,7 +81,7 @@ class KeyReadBack:
                 break
             self._in_flight += 1
             # Send it through the transport. A key is (stream, number), and its text ends in nine digits.
-            self.way.ask(key, self._key_prefixes[key[0]] + b"%09d" % key[1], now + self._timeout)
+            self.transport.ask(key, self._key_prefixes[key[0]] + b"%09d" % key[1], now + self._timeout)
         if not self._in_flight:
             self._end_round(now)
 
@@ -123,9 +123,9 @@ class KeyReadBack:
         self._done(result)
 
     def close(self) -> None:
-        """Stop the read-back and close its transport (``way``)."""
+        """Stop the read-back and close its transport."""
         self._ended = True
         self._deadline_timer.cancel()
         if self._timer is not None:
             self._timer.cancel()
-        self.way.close()
+        self.transport.close()

@@ -48,10 +48,10 @@ class Control:
         timeout: float,
         report: Callable[[dict[str, Any]], None],
     ) -> None:
-        """Open the transport (``way``) for the lookup ``described``. ``report`` gets each new result."""
+        """Open the transport for the lookup ``described``. ``report`` gets each new result."""
         self.node = str(described["node"])
         self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
-        self.way = lookup.open_transport(described, self._on_response)
+        self.transport = lookup.open_transport(described, self._on_response)
         self._candidates: list[Key] = []
         """The first and the latest acknowledged key: the first may be lost, the latest not replicated yet."""
         self._found_key: Key | None = None
@@ -84,7 +84,7 @@ class Control:
             key = self._found_key or self._candidates[self._attempts % len(self._candidates)]
             self._attempts += 1
         self._waiting = True
-        self.way.ask(key, key_text(self._prefix, key), now + self._timeout)
+        self.transport.ask(key, key_text(self._prefix, key), now + self._timeout)
 
     def _on_response(self, key: Key, at: float, outcome: Outcome) -> None:
         """Record a lookup's outcome, choose the next key, and report if the self-test's state has changed."""

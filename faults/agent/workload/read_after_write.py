@@ -21,7 +21,7 @@ class Reader:
 
     def __init__(self, lookup: Lookup, described: Mapping[str, Any]) -> None:
         self.node = str(described["node"])
-        self.way = lookup.open_transport(described, self._on_response)
+        self.transport = lookup.open_transport(described, self._on_response)
         self.in_flight = 0
         self._results: dict[str, list[Key]] = {}
         self._failure = ""
@@ -69,7 +69,7 @@ class Reads:
                 continue
             if reader.in_flight < _MAX_IN_FLIGHT:
                 reader.in_flight += 1
-                reader.way.ask(key, wire_key, monotonic() + self._timeout)
+                reader.transport.ask(key, wire_key, monotonic() + self._timeout)
             fanout -= 1
             if not fanout:
                 break

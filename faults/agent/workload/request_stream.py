@@ -42,7 +42,7 @@ class Stream:
         timeout: float,
         number: int = 0,
     ) -> None:
-        """Create the stream with the index ``place``. The caller then sets its transport, ``way``."""
+        """Create the stream with the index ``place``. The caller then sets its ``transport``."""
         self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
         self.first, self._interval_s, self._timeout = first, every, timeout
         self.sent = self._settled = self._reported = number
@@ -52,7 +52,7 @@ class Stream:
         self._acked: list[tuple[int, float]] = []
         self._failures: dict[str, dict[str, list[int]]] = {}
         self._causes: dict[str, list[int]] = {}
-        self.way: Transport
+        self.transport: Transport
 
     @property
     def settled(self) -> bool:
@@ -62,7 +62,7 @@ class Stream:
     def send(self, now: float) -> float:
         """Send the requests that are due, and return the scheduled time of the next one."""
         # Request n is due at ``first + n * interval``. Numbers from ``end`` on belong to another host.
-        node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.way.ask
+        node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.transport.ask
         number, deadline = self.sent, now + self._timeout
         due = self.first + number * self._interval_s
         batch_end = min(number + _MAX_PER_TICK, self.end)

@@ -210,7 +210,7 @@ class Trees:
             name: SimpleNamespace(
                 name=name,
                 place=SimpleNamespace(
-                    found=True,
+                    is_discovered=True,
                     addresses=tuple(network.addresses[name]),
                     namespace=(fd := os.open(f"/run/netns/{network.netns[name]}", os.O_RDONLY)),
                     inode=os.fstat(fd).st_ino,

@@ -20,7 +20,7 @@ def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(
     node = SimpleNamespace(
         name="n1",
         spec=spec,
-        orders=[],
+        command_queue=[],
         restart_offset=None,
         awaited=None,
         replacement=None,
@@ -33,7 +33,7 @@ def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(
     finish_wait(node, 7)  # by the engine's own policy, before it was told not to
     assert seen == []
     go.touch()
-    while node.orders:
+    while node.command_queue:
         loop.step(0.1)
     assert (tmp_path / "log").read_text().split() == ["down", "back"]
     finish_wait(node, 8)

@@ -27,7 +27,7 @@ def read(data, cuts=()):
 @given(cuts=st.lists(st.integers(1, 200), max_size=8))
 def test_response_parses_the_same_however_it_is_fragmented(data, status, cuts):
     answer = read(data, cuts)
-    assert (answer.status, answer.body, answer.keep) == (status, b"hello", True)
+    assert (answer.status, answer.body, answer.keep_alive) == (status, b"hello", True)
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_response_parses_the_same_however_it_is_fragmented(data, status, cuts):
     ],
 )
 def test_keep_alive_follows_the_http_version_and_connection_header(head, keep):
-    assert read(head + b"content-length: 1\r\n\r\nx").keep is keep
+    assert read(head + b"content-length: 1\r\n\r\nx").keep_alive is keep
 
 
 def test_body_without_content_length_ends_at_eof():

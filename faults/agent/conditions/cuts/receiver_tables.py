@@ -24,7 +24,7 @@ class ForeignTableError(ValueError):
 
 
 class ReceiverTable(LeasedTable):
-    """The partition table in one network namespace. ``held`` is the current contents of its sets."""
+    """The partition table in one network namespace. ``contents`` records what its sets contain."""
 
     def __init__(self, run: str, undo: UndoLog, place: NodeLocation, spare: tuple[str, int] | None) -> None:
         super().__init__(
@@ -34,7 +34,7 @@ class ReceiverTable(LeasedTable):
         self._control_connection = spare if place.shared else None
         self._undo = undo
         self._undo_record = 0
-        self.held: Sets = {}
+        self.contents: Sets = {}
 
     def install(self, left_s: float) -> None:
         """Recreate the table with empty sets and ``left_s`` seconds of lease.
@@ -49,7 +49,7 @@ class ReceiverTable(LeasedTable):
         if not self._undo_record:
             self._undo_record = self._undo.record_undo("table", inode=self.inode, run=self._run)
         self.make(ruleset(self._control_connection), left_s)
-        self.held = {}  # the recorded contents of the sets
+        self.contents = {}
 
     def fill(self, made: bytes, sets: Sets) -> None:
         """Commit the prepared transaction ``made``, and remember ``sets`` as the table's contents.
@@ -57,13 +57,13 @@ class ReceiverTable(LeasedTable):
         The table must exist.
         """
         self.replace(made)
-        self.held = sets
+        self.contents = sets
 
     def _changed(self) -> str | None:
         """Return a message if the sets in the kernel differ from the committed ones, otherwise None."""
         for name in SETS:
             actual = self.nft.contents(TABLE, name, family=FAMILY).keys()
-            committed = self.held.get(name, frozenset())
+            committed = self.contents.get(name, frozenset())
             if actual != committed:
                 return f"the nftables set of partitions was changed by another program in {self.where}"
         return None
@@ -155,8 +155,7 @@ class ReceiverPartitions:
         problems = []
         for inode, table in self._tables.items():
             sets = prepared.sets.get(inode, {})
-            # ``held`` is what the table's sets contain now.
-            if sets == table.held and not table.damaged:
+            if sets == table.contents and not table.damaged:
                 continue
             try:
                 self._replace(table, prepared.batches.get(inode) or batch({}), sets, now)
@@ -182,8 +181,8 @@ class ReceiverPartitions:
             table.install(self._lease_expiry - now)
             table.fill(transaction, sets)
         else:
-            # Nothing must be blocked here, so forget the table's recorded contents (``held``) and its damage.
-            table.held, table.damaged = {}, None
+            # Nothing must be blocked here, so forget the table's recorded contents and its damage.
+            table.contents, table.damaged = {}, None
 
     def follow(self, places: Mapping[str, NodeLocation], now: float) -> None:
         """Reapply the active partitions after nodes changed namespace or address.

@@ -102,9 +102,10 @@ def _add_port_cuts(
             for sender in senders:
                 if sender is receiver:
                     continue
-                # Include the sender's link-local (``beside``) and the receiver's secondary addresses.
+                # Include the sender's link-local and the receiver's secondary addresses.
                 pairs = _address_pairs(
-                    (*addresses[sender.name], *sender.beside), (receiver.address, *receiver.others)
+                    (*addresses[sender.name], *sender.link_local_addresses),
+                    (receiver.address, *receiver.others),
                 )
                 sets = sets_by_inode.setdefault(receiver.inode, {})
                 for direction, ports in (("to", receiver_ports), ("from", numbers(sender.ports, cut_ports))):
@@ -139,8 +140,7 @@ def _source_address_elements(
     for sender in senders:
         if not sender.addresses:
             raise ValueError(f"{sender.name} has no address, so it cannot be partitioned from other nodes")
-        # ``beside`` holds the sender's link-local IPv6 addresses.
-        for address in (*node_addresses[sender.name], *sender.beside):
+        for address in (*node_addresses[sender.name], *sender.link_local_addresses):
             sets.setdefault("any6" if ":" in address else "any4", set()).add(pack_address(address))
     return sets
 

@@ -103,18 +103,18 @@ class Cgroup:
     def __init__(self, tree: Hierarchy, owner: str, node: str, pids: Collection[int], note: Note) -> None:
         """Create a cgroup for a node in the hierarchy ``tree``, and move the processes ``pids`` into it.
 
-        ``owner`` becomes part of its name, and ``note`` writes its undo record. ``was`` remembers where each
-        process came from, and ``home`` is the cgroup that most of them came from.
+        ``owner`` becomes part of its name, and ``note`` writes its undo record.
         """
         self.tree = tree
-        self.was = {pid: (start_ticks(pid), group) for pid in pids if (group := tree.group_of(pid))}
+        self.origins = {pid: (start_ticks(pid), group) for pid in pids if (group := tree.group_of(pid))}
         """Pid → (start time, original cgroup)."""
-        if not self.was:
+        if not self.origins:
             raise CgroupError(f"{node} has no process to limit")
-        original_counts = Counter(group for _, group in self.was.values())
-        self.home = original_counts.most_common(1)[0][0]
+        original_counts = Counter(group for _, group in self.origins.values())
+        self.default_origin, _ = original_counts.most_common(1)[0]
+        """The cgroup that most of the processes came from."""
         self._write_undo_record = note
-        self._parent = _find_parent(tree, os.path.commonpath(list(original_counts)), set(self.was))
+        self._parent = _find_parent(tree, os.path.commonpath(list(original_counts)), set(self.origins))
         self.folder = os.path.join(self._parent, PREFIX + owner + "." + re.sub(r"[^\w-]", "_", node))
         self._write_undo_record(self.record)
         try:
@@ -123,7 +123,7 @@ class Cgroup:
         except OSError as problem:
             raise CgroupError(f"cannot create a cgroup in {self._parent}: {problem.strerror}") from None
         try:
-            for pid in self.was:
+            for pid in self.origins:
                 self._move(pid)
         except CgroupError:
             self.leave()
@@ -135,14 +135,14 @@ class Cgroup:
 
         ``was`` maps pid → (start time, original cgroup). Processes that it does not list return to ``home``.
         """
-        former_cgroups = {str(pid): former for pid, former in self.was.items()}
-        return {"folder": self.folder, "home": self.home, "was": former_cgroups}
+        former_cgroups = {str(pid): former for pid, former in self.origins.items()}
+        return {"folder": self.folder, "home": self.default_origin, "was": former_cgroups}
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
         """Move the processes that ``find_pids`` lists into this cgroup, until no new ones appear.
 
         Returns the pids that were outside it. When the cgroup is removed, a process returns to its recorded
-        original cgroup (``self.was``) or, if it has no record, to the node's default one (``self.home``).
+        original cgroup or, if it has no record, to the node's default one.
         """
         moved_pids: list[int] = []
         for _ in range(_PASSES):
@@ -157,13 +157,13 @@ class Cgroup:
                 pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in moved_pids
             }
             # The undo record must be rewritten only for a process that would return to the wrong cgroup.
-            default_cgroup, recorded_origins = self.home, self.was
+            default_cgroup, recorded_origins = self.default_origin, self.origins
             needs_record = any(
                 origin != default_cgroup and pid not in recorded_origins
                 for pid, (_, origin) in newcomers.items()
             )
             if needs_record:
-                self.was |= newcomers
+                self.origins |= newcomers
                 self._write_undo_record(self.record)
             for pid in outside:
                 self._move(pid)
@@ -229,8 +229,7 @@ class Cgroup:
     def original_cgroups(self) -> set[str]:
         """Return the processes' original cgroups and all their ancestors."""
         folders: set[str] = set()
-        # ``home`` is the most common original cgroup, and ``was`` maps pid → (start time, original cgroup).
-        for folder in {self.home, *(group for _, group in self.was.values())}:
+        for folder in {self.default_origin, *(group for _, group in self.origins.values())}:
             while folder not in folders and folder.startswith(self.tree.mount):
                 folders.add(folder)
                 folder = os.path.dirname(folder)

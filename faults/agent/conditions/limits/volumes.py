@@ -60,7 +60,7 @@ class Volume:
             # A tmpfs cannot be shrunk to size 0, so keep one block in use.
             self._placeholder_fd = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
             os.write(self._placeholder_fd, b"1")
-        copy(self.beneath, folder)
+        copy(self.hidden_folder_link, folder)
 
     def mount_root(self) -> None:
         """Mount the whole ext4 file system over the folder. Raises OSError."""
@@ -71,7 +71,7 @@ class Volume:
         mount(os.path.join(self.folder, _DATA), self.folder, "none", MS_BIND)
 
     @property
-    def beneath(self) -> str:
+    def hidden_folder_link(self) -> str:
         """The folder that the mount hides, as a path of this process."""
         return f"/proc/self/fd/{self._hidden_folder_fd}"
 
@@ -82,9 +82,9 @@ class Volume:
         """
         if os.stat(self.folder).st_dev == os.stat(self._hidden_folder_fd).st_dev:
             raise OSError(errno.ENODEV, "the volume is not mounted")
-        # ``beneath`` is a /proc/self/fd link to the hidden folder, and "/." names the folder itself.
-        wipe(f"{self.beneath}/.")
-        copy(self.folder, self.beneath)
+        # "/." names the hidden folder itself instead of the link to it.
+        wipe(f"{self.hidden_folder_link}/.")
+        copy(self.folder, self.hidden_folder_link)
 
 
 class Volumes:

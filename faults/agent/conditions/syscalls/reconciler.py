@@ -59,11 +59,11 @@ class SyscallReconciler:
         if name not in self._nodes.all:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
-        # Both kinds of rule need a node that the agent started, not a discovered one (``place.found``).
+        # Both kinds of rule need a node that the agent started, not a discovered one.
         if raw.get("call") == "log":
-            if node.place.found or not (node.spec.log and raw.get("text") and raw["do"] in _CRASHES):
+            if node.place.is_discovered or not (node.spec.log and raw.get("text") and raw["do"] in _CRASHES):
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
-        elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.found:
+        elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.is_discovered:
             raise ValueError(f"{name} was not started with system call interception")
         nth, delay_s, rule_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
         rule = _Rule(
@@ -151,8 +151,8 @@ class SyscallReconciler:
         node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
             text = rule.text.encode(errors="replace")
-            # An ``unwanted`` node is down or already being terminated.
-            if rule.call == "log" and counts[rule] < rule.nth and not node.unwanted and text in lines:
+            # Crash points ignore a node that is down or already being terminated.
+            if rule.call == "log" and counts[rule] < rule.nth and not node.must_stop and text in lines:
                 counts[rule] += sum(text in line for line in lines.split(b"\n"))
                 if counts[rule] >= rule.nth:
                     self._crash(node, rule, f"after log line {rule.nth} with {rule.text!r}")
@@ -168,8 +168,8 @@ class SyscallReconciler:
             if (watch := self._bypasses.get((name, rule))) and call.name.startswith("open"):
                 watch.add(call.paths())
             file = _matching_file(node, rule, call)
-            # Crash points ignore a node that is down or already being terminated (``unwanted``).
-            if file is None or (rule.do in _CRASHES and node.unwanted):
+            # Crash points ignore a node that is down or already being terminated.
+            if file is None or (rule.do in _CRASHES and node.must_stop):
                 continue
             counts[rule] += 1
             if rule.do == "pause" and counts[rule] == rule.nth:

@@ -50,15 +50,15 @@ class NodeTraffic:
         ports = ports_between(of["blocks"], of["cut"])
         counters = self._counters.setdefault(key, {})
         table = yield from self._sockets.table(
-            {node_name for pair in pairs for node_name in pair} - self._nodes.far.keys()
+            {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
         )
         streams = [*table.streams(pairs), *table.relayed(pairs)]
         streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
         senders = {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
         errors = []
         slice_end = monotonic() + SLICE_S
-        # Count packets at the remaining local senders (``far`` holds the nodes on other hosts).
-        for name in sorted({sender for sender, _ in pairs} - senders - self._nodes.far.keys()):
+        # Count packets at the remaining local senders.
+        for name in sorted({sender for sender, _ in pairs} - senders - self._nodes.remote.keys()):
             # Stop if one sender is enough, or if the counters were released while this task yielded.
             if (senders and not each) or self._counters.get(key) is not counters:
                 break
@@ -117,7 +117,7 @@ class NodeTraffic:
         own_addresses = _packed_addresses(node)
         if not flows:
             return
-        remote_nodes = self._nodes.far.values()
+        remote_nodes = self._nodes.remote.values()
         peers = [other for other in (*self._nodes, *remote_nodes) if (node.name, other.name) in pairs]
         for peer in peers:
             blocked, peer_addresses = ports.get((node.name, peer.name)), _packed_addresses(peer)

@@ -295,7 +295,7 @@ class Sockets:
         ``listened_s`` is the maximum age of cached listening ports.
         """
         selected = self._nodes.select(names)
-        all_nodes = [*self._nodes.far.values(), *self._nodes]
+        all_nodes = [*self._nodes.remote.values(), *self._nodes]
         ids = address_ids(all_nodes)
         at = monotonic()
         ends: dict[End, tuple[int, int]] = {}
@@ -318,7 +318,7 @@ class Sockets:
                 yield None
                 slice_end = monotonic() + SLICE_S
         self._exclude_probe_connections(ends)
-        remote = {watched.index: watched.name for watched in self._nodes.far.values()}
+        remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
         unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_ids]
         return Table(at, {watched.index: watched for watched in selected}, ends, listening, remote, unmatched)
 
@@ -364,11 +364,11 @@ class Sockets:
 
         Such sockets have no owner, so other ports could be those of other programs. Raises Refused.
         """
-        nodes_by_index = {watched.index: watched for watched in (*self._nodes.far.values(), *self._nodes)}
+        nodes_by_index = {watched.index: watched for watched in (*self._nodes.remote.values(), *self._nodes)}
         ids_by_address = address_ids(nodes_by_index.values())
         declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
         closed: set[tuple[str, str | None, int]] = set()
-        has_remote_nodes = bool(self._nodes.far)
+        has_remote_nodes = bool(self._nodes.remote)
         if not has_remote_nodes or not declared:
             return []
         for node in self._nodes.select(names):
@@ -472,12 +472,12 @@ class Sockets:
 
     def _exclude_probe_connections(self, ends: dict[End, tuple[int, int]]) -> None:
         """Remove the monitor process's own connections from ``ends``."""
-        # ``own`` holds the (node name, local port) of each of those connections.
-        if self._nodes.own:
+        # Each of those connections is registered as (node name, local port).
+        if self._nodes.probe_connections:
             node_index_by_name = {node.name: node.index for node in self._nodes}
             own_ports = {
                 (node_index_by_name[name], port.to_bytes(2, "big"))
-                for name, port in self._nodes.own
+                for name, port in self._nodes.probe_connections
                 if name in node_index_by_name
             }
             own_ends = [

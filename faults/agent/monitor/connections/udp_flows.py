@@ -96,7 +96,7 @@ class UdpFlows:
             return
         helper_indices = {
             watched.index
-            for watched in (*self._nodes, *self._nodes.far.values())
+            for watched in (*self._nodes, *self._nodes.remote.values())
             if watched.name in self._helpers
         }
         # Do not count if a TCP connection exists between two nodes of which neither is a helper.
@@ -255,7 +255,7 @@ class UdpFlows:
         """Return the nodes with this address, preferring those that declare the port."""
         if self._nodes_by_address is None:
             self._nodes_by_address = {}
-            for node in (*self._nodes, *self._nodes.far.values()):
+            for node in (*self._nodes, *self._nodes.remote.values()):
                 for node_address in {node.address, *node.others}:
                     packed = socket.inet_pton(
                         socket.AF_INET6 if ":" in node_address else socket.AF_INET, node_address

@@ -87,7 +87,7 @@ class UnidentifiedFlows:
 
     def _watched(self) -> Iterator[tuple[WatchedNode, _NodeState]]:
         """Yield each local node that has a namespace, with its state, if counting applies to it."""
-        nodes_on_other_hosts = self._nodes.far
+        nodes_on_other_hosts = self._nodes.remote
         if not nodes_on_other_hosts:
             return
         for node in list(self._nodes):

@@ -50,7 +50,7 @@ class _File:
         self.path = path
         self.fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         self.status = os.fstat(self.fd)
-        self.grew = 0.0
+        self.grew_at = 0.0
         self.settled = False
         """Whether the last poll found no change."""
         self.rewind()
@@ -60,7 +60,7 @@ class _File:
         self.offset = self.size = 0
         self.head = self.tail = b""
         """The first bytes of the file, and the bytes before ``offset``."""
-        self.marks: deque[tuple[int, Interval]] = deque()
+        self.unread_parts: deque[tuple[int, Interval]] = deque()
         """The unread parts: the offset at which each ends, and when it was written."""
         self.splitter = Splitter()
 
@@ -73,11 +73,19 @@ class _File:
     def mark(self, written: Interval) -> None:
         """Record that the bytes added since the last poll were written in this interval."""
         if self.status.st_size > self.size:
-            # ``marks`` holds (end offset, write interval) for each unread part. If full, extend the last.
-            if len(self.marks) >= _MAX_MARKS:
-                written = Interval(self.marks.pop()[1].start, written.end)
-            self.size, self.grew = self.status.st_size, written.end
-            self.marks.append((self.size, written))
+            # If there are too many unread parts, extend the last one.
+            if len(self.unread_parts) >= _MAX_MARKS:
+                _, last_written = self.unread_parts.pop()
+                written = Interval(last_written.start, written.end)
+            self.size = self.status.st_size
+            self.grew_at = written.end
+            self.unread_parts.append((self.size, written))
+
+    @property
+    def unread_since(self) -> float:
+        """The earliest time at which the unread bytes may have been written. The file must have some."""
+        _, written = self.unread_parts[0]
+        return written.start
 
     def is_renamed(self) -> bool:
         """Return whether ``path`` no longer leads to this file."""
@@ -98,7 +106,7 @@ class _File:
 
     def read(self) -> tuple[bytes, Interval] | None:
         """Return the next chunk and its write interval; None if truncated since the last poll."""
-        part_end, written = self.marks[0]  # the oldest unread part of the file
+        part_end, written = self.unread_parts[0]
         # Reread the bytes before the offset: if they have changed, the file was truncated and has regrown.
         overlap = len(self.tail)
         data = os.pread(self.fd, overlap + min(_CHUNK, part_end - self.offset), self.offset - overlap)
@@ -109,7 +117,7 @@ class _File:
         self.head += data[: _FINGERPRINT - len(self.head)]
         self.offset += len(data)
         if self.offset == part_end:
-            self.marks.popleft()
+            self.unread_parts.popleft()
         return data, written
 
 
@@ -192,8 +200,7 @@ class NodeLog:
         copy = self._find_copy(file, truncated=truncated)
         if copy is None and not truncated:
             return
-        # ``marks[0]`` is the file's oldest unread part, as (end offset, write interval).
-        unread_since = file.marks[0][1].start if file.marks else written.start
+        unread_since = file.unread_since if file.unread_parts else written.start
         unread_interval = Interval(unread_since, written.end)
         if copy is None:
             self._orphaned_lines += file.splitter.flush(_NEVER)
@@ -203,7 +210,7 @@ class NodeLog:
             # The copy accounts for the lost bytes only if it is recent and holds all that were polled.
             copy_age_s = time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
             is_recent = copy_age_s <= written.end - written.start + _COPY_AGE_S
-            is_complete = is_recent and (not file.marks or copy_size >= file.size)
+            is_complete = is_recent and (not file.unread_parts or copy_size >= file.size)
             self._report_loss(unread_interval, "copied" if is_complete else "truncated")
             self._continue_in_copy(file, copy, written)
         file.rewind()
@@ -212,12 +219,12 @@ class NodeLog:
         """Move the read position and the unread parts of a truncated file to its rotated copy."""
         copy.offset = copy.size = file.offset
         copy.tail, copy.splitter = file.tail, file.splitter
-        # Carry over the unread parts (``marks``), as far as the copy has them. Its remaining bytes were
+        # Carry over the unread parts, as far as the copy has them. Its remaining bytes were
         # written since the last poll, in the interval ``written``.
-        for part_end, part_written in (*file.marks, (copy.status.st_size, written)):
+        for part_end, part_written in (*file.unread_parts, (copy.status.st_size, written)):
             if min(part_end, copy.status.st_size) > copy.size:
                 copy.size = min(part_end, copy.status.st_size)
-                copy.marks.append((copy.size, part_written))
+                copy.unread_parts.append((copy.size, part_written))
         self._accounted[file.path].add(_version(copy.status))
         copy.path = ""  # closed once it is read: the next rotation may overwrite it
         self._files.insert(self._files.index(file), copy)
@@ -284,17 +291,16 @@ class NodeLog:
     def _close_idle_rotated(self) -> None:
         """Close fully read rotated files that are deleted and idle, or beyond the ``_KEPT_FILES`` newest."""
         current = set(self._current_files.values())
-        # ``marks`` are a file's unread parts, and ``grew`` is the time at which it last grew.
         rotated = [
             candidate
             for candidate in self._files
-            if not candidate.marks and _identity(candidate.status) not in current
+            if not candidate.unread_parts and _identity(candidate.status) not in current
         ]
-        for newer_count, file in enumerate(sorted(rotated, key=lambda candidate: -candidate.grew)):
-            deleted = file.status.st_nlink == 0 and self._polled_at - file.grew > _IDLE_S
+        for newer_count, file in enumerate(sorted(rotated, key=lambda candidate: -candidate.grew_at)):
+            deleted = file.status.st_nlink == 0 and self._polled_at - file.grew_at > _IDLE_S
             # Until the node writes to the new file, it may still have the deleted one open.
             if newer_count >= _KEPT_FILES or (
-                deleted and any(candidate.grew > file.grew for candidate in self._files)
+                deleted and any(candidate.grew_at > file.grew_at for candidate in self._files)
             ):
                 self._close(file)
 
@@ -315,14 +321,13 @@ class NodeLog:
     @property
     def has_backlog(self) -> bool:
         """Whether polled bytes are waiting to be read."""
-        return any(file.marks for file in self._files)
+        return any(file.unread_parts for file in self._files)
 
     def read(self) -> Iterator[Block]:
         """Yield the lines of the oldest unread chunk, or none if its file was truncated or is unreadable."""
-        # ``marks[0]`` is a file's oldest unread part, as (end offset, write interval).
         file = min(
-            (candidate for candidate in self._files if candidate.marks),
-            key=lambda candidate: candidate.marks[0][1].start,
+            (candidate for candidate in self._files if candidate.unread_parts),
+            key=lambda candidate: candidate.unread_since,
             default=None,
         )
         if file is None:
@@ -346,7 +351,7 @@ class NodeLog:
     def flush(self, before: float) -> Iterator[Block]:
         """Yield unfinished last lines: those begun before a time, and those of closed files."""
         # Only fully read files are flushed. One without a path is a rotated copy, which is now finished.
-        for file in [candidate for candidate in self._files if not candidate.marks]:
+        for file in [candidate for candidate in self._files if not candidate.unread_parts]:
             if file.path:
                 yield from file.splitter.flush(before)
             else:
@@ -356,8 +361,7 @@ class NodeLog:
 
     def read_until(self) -> float:
         """Return the time before which everything written has been searched."""
-        # ``marks[0]`` is a file's oldest unread part, as (end offset, write interval).
-        unread = (file.marks[0][1].start for file in self._files if file.marks)
+        unread = (file.unread_since for file in self._files if file.unread_parts)
         partial = (file.splitter.unsearched_since() for file in self._files)
         return min(
             [self._listed_at, *unread, *partial, *(block.written.start for block in self._orphaned_lines)]

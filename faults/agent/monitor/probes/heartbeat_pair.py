@@ -29,14 +29,14 @@ class Heartbeat:
 
 
 class Pair:
-    """Heartbeats from ``a`` to ``b``. With a ``way``, they probe a port of one of the nodes.
+    """Heartbeats from ``a`` to ``b``. With a ``port_probe``, they probe a port of one of the nodes.
 
     ``patience`` is (extra delay allowed in seconds, consecutive losses that mean unreachable).
     """
 
     __slots__ = (
         *("a", "b", "destination", "due", "first", "key", "missing", "next_sent", "paths", "row", "sequence"),
-        *("cut", "latest", "route", "since", "slack", "through", "waiting", "way"),
+        *("cut", "latest", "route", "since", "slack", "through", "waiting", "port_probe"),
     )
 
     def __init__(
@@ -46,7 +46,7 @@ class Pair:
 
         ``patience`` is (extra delay allowed in seconds, consecutive losses that mean unreachable).
         """
-        self.a, self.b, self.way = a, b, way
+        self.a, self.b, self.port_probe = a, b, way
         suffix = "" if way is None else f" {way.port} {way.name}"
         self.key = random.Random(f"{mark} {a} {b}{suffix}").getrandbits(64)
         """The pair's ID in heartbeats. All hosts derive the same ID from the same ``mark``."""
@@ -70,15 +70,15 @@ class Pair:
     @property
     def protocol(self) -> int:
         """The IP protocol of crafted packets, or 0 for ordinary UDP heartbeats."""
-        # Packets are crafted for a port probe (``way``), and for a route through a firewall.
-        crafted = self.way or self.route
+        # Packets are crafted for a port probe, and for a route through a firewall.
+        crafted = self.port_probe or self.route
         return crafted.protocol if crafted else 0
 
     def event_fields(self) -> dict[str, object]:
-        """Return the event fields that identify this pair and, for a port probe (``way``), its port."""
-        if self.way is None:
+        """Return the event fields that identify this pair and, for a port probe, its port."""
+        if self.port_probe is None:
             return {"event": "beat", "pair": [self.a, self.b]}
-        port_fields = {"port": self.way.port, "way": self.way.name}
+        port_fields = {"port": self.port_probe.port, "way": self.port_probe.name}
         return {"event": "port_beat", "pair": [self.a, self.b], **port_fields}
 
     def forget(self) -> None:

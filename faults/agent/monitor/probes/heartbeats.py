@@ -149,8 +149,7 @@ class Heartbeats:
         """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
         self._cut = set(map(tuple, cut))
         for pair in self._pairs:
-            # ``way`` is the pair's port probe, or None for ordinary heartbeats.
-            port = pair.way.port if pair.way else None
+            port = pair.port_probe.port if pair.port_probe else None
             pair.cut = (pair.a, pair.b) in self._cut or (pair.a, pair.b, port) in self._cut
 
     def set_slow(self, slow: bool) -> None:
@@ -158,7 +157,7 @@ class Heartbeats:
 
         Heartbeats between hosts never slow down, because their receivers rely on the rate.
         """
-        has_remote_nodes = bool(self._nodes.far)
+        has_remote_nodes = bool(self._nodes.remote)
         was_slow, self.is_slow = self.is_slow, slow and not has_remote_nodes
         if was_slow and not self.is_slow:
             self._restart_timer()
@@ -187,8 +186,8 @@ class Heartbeats:
 
         The other end of a port probe is the heartbeat port, or on a route any other open port.
         """
-        sender, receiver = self._nodes.get(pair.a), self._nodes.far.get(pair.b) or self._nodes.get(pair.b)
-        probe, route = pair.way, pair.route  # its port probe and its route through a firewall, if any
+        sender, receiver = self._nodes.get(pair.a), self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
+        probe, route = pair.port_probe, pair.route  # a route leads through a firewall
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
         # ``probe.to`` is True if the probed port is the destination port, and False if it is the source.
@@ -216,8 +215,8 @@ class Heartbeats:
             return None
 
     def _destination(self, name: str) -> tuple[str, int]:
-        """Return the address and heartbeat port of a node on another host (``far``) or on this one."""
-        node = self._nodes.far.get(name) or self._nodes.get(name)
+        """Return the address and heartbeat port of a node on another host or on this one."""
+        node = self._nodes.remote.get(name) or self._nodes.get(name)
         return node.address, node.port(PORT)
 
     def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
@@ -226,7 +225,7 @@ class Heartbeats:
             (name, pair.protocol)
             for pair in pairs
             for name in (pair.a, pair.b)
-            if name not in self._nodes.far
+            if name not in self._nodes.remote
         }
 
     def _restart_timer(self) -> None:
@@ -263,7 +262,7 @@ class Heartbeats:
 
     def _rebuild_indexes(self) -> None:
         """Recompute each pair's destination and paths, and the lookup tables that a tick uses."""
-        remote = self._nodes.far
+        remote = self._nodes.remote
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
             if pair.protocol and pair.a not in remote:
@@ -326,12 +325,12 @@ class Heartbeats:
                 # ``OURS`` are the errors of local overload, which make the heartbeat uncertain.
                 if error.errno in OURS:
                     beat.doubt, self._steady_since = True, sent_at
-        if pair.b in self._nodes.far:
+        if pair.b in self._nodes.remote:
             pair.forget()  # the receiver's host evaluates it
 
     def _drain(self) -> None:
         """Read the queued heartbeats from every receiver's socket, and record their arrival."""
-        by_key, remote = self._by_key, self._nodes.far
+        by_key, remote = self._by_key, self._nodes.remote
         for (name, protocol), sock in self._receivers:
             for packet in queued_packets(sock):
                 data = port_packets.probe_payload(protocol, sock.family, packet) if protocol else packet
@@ -348,7 +347,7 @@ class Heartbeats:
 
     def _judge(self, pair: Pair) -> None:
         """Evaluate a pair's pending heartbeats, and emit an event for each change of reachability."""
-        if pair.a in self._nodes.far:  # the sender is on another host, so its heartbeats are extrapolated
+        if pair.a in self._nodes.remote:  # the sender is on another host, so its heartbeats are extrapolated
             pair.expect(self._own_time_s, self._period)
         for reachable, since in pair.judge(
             self._own_time_s, partial(self._check_drops, (pair.b, pair.protocol))

@@ -70,7 +70,7 @@ class RouteSockets:
 
     def listen(self, name: str, protocol: int) -> None:
         """Open a node's socket, unless the node is remote or absent. Raises Refused, OSError."""
-        if name not in self._nodes.far and (name, protocol) not in self._sockets:
+        if name not in self._nodes.remote and (name, protocol) not in self._sockets:
             with contextlib.suppress(AddressUnavailable):
                 self._sockets[name, protocol] = port_packets.open_raw_socket(
                     self._nodes, self._nodes.get(name), protocol, self._prefix

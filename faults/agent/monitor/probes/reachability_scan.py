@@ -144,7 +144,7 @@ class ReachabilityScanner:
 
     def _group(self, names: list[str] | None) -> _Group:
         """Return the cached group of these nodes (None: all), or build it and open its missing sockets."""
-        remote = self._nodes.far
+        remote = self._nodes.remote
         nodes = self._nodes.select(None if names is None else [name for name in names if name not in remote])
         nodes += [member for member in remote.values() if names is None or member.name in names]
         key = tuple(member.name for member in nodes)

@@ -37,7 +37,7 @@ class RouteSurvey:
         """
         self._listen()
         for sender, receiver, *ports in pairs:
-            remote_receiver = self._nodes.far.get(receiver)
+            remote_receiver = self._nodes.remote.get(receiver)
             if remote_receiver is None:  # only probes to other hosts are of interest
                 continue
             local_sender = self._nodes.get(sender)
@@ -96,7 +96,7 @@ class RouteSurvey:
 
         A row is ``[sender, receiver, protocol, address, port]``, with the destination that the sender used.
         """
-        senders = {_node_id(name): name for name in self._nodes.far}
+        senders = {_node_id(name): name for name in self._nodes.remote}
         datagrams = [
             (name, data) for (name, _), sock in self._udp_sockets.items() for data in queued_packets(sock)
         ]

@@ -43,13 +43,13 @@ def probe(
         return
     # Register the connection as Seatrial's own, which keeps it out of the peer graph.
     local_end = node.name, sock.getsockname()[1]
-    nodes.own.add(local_end)
+    nodes.probe_connections.add(local_end)
 
     def finish(failure: str | None) -> None:
         timer.cancel()
         loop.forget(sock.fileno())
         sock.close()
-        nodes.own.discard(local_end)
+        nodes.probe_connections.discard(local_end)
         done({"open": failure is None, "why": failure})
 
     def on_connect_result(events: int) -> None:

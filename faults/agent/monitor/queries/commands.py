@@ -102,7 +102,7 @@ class Run(Exchange):
     def start(self) -> None:
         """Start the command, or complete the query with the reason for the failure."""
         loop, program = self._commands.loop, self.question.words[0]
-        self.asked = monotonic()  # the timeout counts from the start, not from the time in the queue
+        self.started_at = monotonic()  # the timeout counts from the start, not from the time in the queue
         # The (read end, write end) of stdout and of stderr.
         pipes = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
         for _, write_fd in pipes:
@@ -131,7 +131,7 @@ class Run(Exchange):
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)
         loop.watch(self._pidfd, select.EPOLLIN, self.ended)
-        self._timer = loop.at(self.asked + self._timeout, self.expire)
+        self._timer = loop.at(self.started_at + self._timeout, self.expire)
 
     def _on_readable(self, fd: int, _: int) -> None:
         self._read(fd)

@@ -41,7 +41,7 @@ class _Stream:
         self._local_end = target.node, self._sock.getsockname()[1]
         # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not target.host.startswith("127."):
-            owner.nodes.own.add(self._local_end)
+            owner.nodes.probe_connections.add(self._local_end)
         owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._on_ready)
 
     def write(self, data: bytes) -> None:
@@ -85,7 +85,7 @@ class _Stream:
 
     def close(self) -> None:
         self._owner.loop.forget(self._sock.fileno())
-        self._owner.nodes.own.discard(self._local_end)
+        self._owner.nodes.probe_connections.discard(self._local_end)
         self._sock.close()
 
 

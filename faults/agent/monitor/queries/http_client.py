@@ -73,7 +73,7 @@ class Connection:
         self._port = sock.getsockname()[1]
         # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not host.startswith("127."):
-            self._fetcher.nodes.own.add((node_name, self._port))
+            self._fetcher.nodes.probe_connections.add((node_name, self._port))
         self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
 
     def _ready(self, events: int) -> None:
@@ -140,9 +140,13 @@ class Connection:
             return
         if complete:
             response = self._response
-            # ``elsewhere`` is a redirect's Location. A ``once`` query has a connection of its own.
-            redirect_note = f"it redirects to {response.elsewhere}" if response.elsewhere else ""
-            keep_alive = response.keep and bool(data) and not self._unsent and not exchange.question.once
+            # A ``once`` query has a connection of its own.
+            redirect_note = (
+                f"it redirects to {response.redirect_location}" if response.redirect_location else ""
+            )
+            keep_alive = (
+                response.keep_alive and bool(data) and not self._unsent and not exchange.question.once
+            )
             self._complete(
                 QueryResult(monotonic(), response.status, response.body, redirect_note), keep_alive
             )
@@ -194,9 +198,8 @@ class Connection:
             self._fetcher.loop.forget(self.sock.fileno())
             self.sock.close()
             self.sock = None
-        # ``own`` holds the (node, local port) of Seatrial's own connections, which the peer graph omits.
         node_name = self.place[0]
-        self._fetcher.nodes.own.discard((node_name, self._port))
+        self._fetcher.nodes.probe_connections.discard((node_name, self._port))
         self._fetcher.forget(self)
 
     def has_abandoned_request(self, asked: HttpQuery) -> bool:
@@ -214,17 +217,17 @@ class Connection:
         )
 
     @property
-    def lost(self) -> bool:
+    def is_stuck(self) -> bool:
         """Whether all its requests are abandoned and the connection is stuck or not yet established.
 
-        An abandoned request has no ``done`` callback. ``asked`` is the time at which it was made.
+        An abandoned request has no ``done`` callback.
         """
         current = self.current
         return (
             current is not None
             and current.done is None
             and (self.next is None or self.next.done is None)
-            and (not self._connected or monotonic() - current.asked >= STUCK_S)
+            and (not self._connected or monotonic() - current.started_at >= STUCK_S)
         )
 
 
@@ -260,7 +263,7 @@ class HttpClient:
         endpoint = exchange.question.endpoint
         connections = self._pool.setdefault(endpoint, [])
         # Close the stuck connections that carry only abandoned requests.
-        for connection in [pooled for pooled in connections if pooled.lost]:
+        for connection in [pooled for pooled in connections if pooled.is_stuck]:
             connection.close()
         # Use an idle connection, or queue behind an identical abandoned request. A ``once`` query always gets
         # a new connection, so that it is never sent twice.

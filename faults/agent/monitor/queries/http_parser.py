@@ -81,18 +81,18 @@ def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool
 class Response:
     """A response that is parsed incrementally, with a body of at most ``most`` bytes.
 
-    The attributes are valid once ``feed`` returns True. ``keep`` is whether the connection is reusable.
-    ``elsewhere`` is the Location of a redirect, which is not followed.
+    The attributes are valid once ``feed`` returns True. ``keep_alive`` means a reusable connection.
+    A redirect is not followed.
     """
 
     __slots__ = (
         *("_body", "_chunked", "_data", "_in_body", "_left", "_max_bytes", "_size"),
-        *("body", "elsewhere", "keep", "status"),
+        *("body", "redirect_location", "keep_alive", "status"),
     )
 
     def __init__(self, most: int = MAX_BODY) -> None:
         self._max_bytes = most
-        self.elsewhere = ""
+        self.redirect_location = ""
         self._data = b""
         self._body: list[bytes] = []
         self._in_body = False
@@ -101,7 +101,7 @@ class Response:
         self._left: int | None = None  # the content length; None: read until EOF
         self.status = 0
         self.body = b""
-        self.keep = False
+        self.keep_alive = False
 
     @property
     def begun(self) -> bool:
@@ -158,7 +158,7 @@ class Response:
         if head.length is not None:
             self._check_size(head.length)
         self._left, self._chunked = head.length, head.chunked
-        self.keep, self.elsewhere = head.keep, head.elsewhere  # keep-alive, and a redirect's Location
+        self.keep_alive, self.redirect_location = head.keep, head.elsewhere
         self._in_body = True
         return True
 

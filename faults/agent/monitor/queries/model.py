@@ -118,11 +118,11 @@ class QueryResult:
 class Exchange:
     """A query in flight. ``done`` is called at most once."""
 
-    __slots__ = ("asked", "done", "question")
+    __slots__ = ("done", "question", "started_at")
 
     def __init__(self, asked: Any, done: Callable[[QueryResult], None]) -> None:
         self.question = asked
-        self.asked = monotonic()
+        self.started_at = monotonic()
         self.done: Callable[[QueryResult], None] | None = done
 
     def settle(self, outcome: QueryResult) -> None:
@@ -160,7 +160,7 @@ class Entry:
         }
         self.by_height = HEIGHT in json.dumps(self._request_fields)
         """Whether the query is sent only when a height is supplied."""
-        self.seldom = self.by_height or self.every is not None
+        self.may_skip_rounds = self.by_height or self.every is not None
         """Whether the query may skip rounds."""
         # A query by height is validated with the height 0.
         self.question = self.of(height=0) if self.by_height else self._parse_query(described)

@@ -40,10 +40,10 @@ class RunnerCalls:
         """
         number, exchange = next(self._numbers), _Call(query, done)
         late_outcome = {"call": number, "why": RELAY_LATE}
-        timer = self._loop.at(exchange.asked + timeout + GRACE_S, lambda: self.complete(late_outcome))
+        timer = self._loop.at(exchange.started_at + timeout + GRACE_S, lambda: self.complete(late_outcome))
         self._pending[number] = exchange, timer
         fields = {"call": number, "query": query.number, "post": query.post, "timeout": timeout}
-        self._emit({"event": "call", "at": exchange.asked, **fields})
+        self._emit({"event": "call", "at": exchange.started_at, **fields})
         return exchange
 
     def complete(self, fields: Mapping[str, Any]) -> None:
