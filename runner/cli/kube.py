@@ -116,7 +116,7 @@ def end(name: Name, context: Context, agents: Agents = "seatrial") -> None:
     from runner.networks.base import NetworkError
 
     try:
-        _job(name, context, agents).ask([*ENTRYPOINT, "end"])
+        _job(name, context, agents).run_command([*ENTRYPOINT, "end"])
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)
     console.out(f"{name} is shutting down")

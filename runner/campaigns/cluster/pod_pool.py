@@ -265,7 +265,7 @@ class PodPool(TrialProcesses):
             pod = self._pod(index)
             try:
                 pod.wait(self._shutting_down)
-                pod.ask([*ENTRYPOINT, "stay"])  # a keep-alive
+                pod.run_command([*ENTRYPOINT, "stay"])  # a keep-alive
                 failing_since = 0.0
                 self._lost_pods.pop(index, None)
                 with contextlib.suppress(queue.Empty):

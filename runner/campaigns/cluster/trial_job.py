@@ -60,7 +60,7 @@ def submit(
     )
     if not is_inline:
         try:
-            job.ask([*ENTRYPOINT, "receive"], f"{trial}\n".encode())
+            job.run_command([*ENTRYPOINT, "receive"], f"{trial}\n".encode())
         except BaseException:
             job.delete()
             raise

@@ -99,7 +99,7 @@ def _scenario_of(job: RunnerJob) -> Scenario:
 
     from runner.scenario import load
 
-    loaded = load(yaml.safe_load(job.ask([*ENTRYPOINT, "scenario"])), file=job.name)
+    loaded = load(yaml.safe_load(job.run_command([*ENTRYPOINT, "scenario"])), file=job.name)
     if loaded.scenario is None:
         console.fail(f"{job.name}: its scenario is for another version of Seatrial", exit_codes.ABORTED)
     return loaded.scenario
@@ -107,9 +107,9 @@ def _scenario_of(job: RunnerJob) -> Scenario:
 
 def _fetch(job: RunnerJob, out: Path) -> TrialResult:
     """Download the run directory and let the Job finish. Raises NetworkError."""
-    # ``ask`` runs a command in the pod: "take" prints the result archive, and "leave" confirms the download.
-    code, output, directory = unpack(job.ask([*ENTRYPOINT, "take"]), out)
-    job.ask([*ENTRYPOINT, "leave"])
+    # "take" prints the result archive, and "leave" confirms the download.
+    code, output, directory = unpack(job.run_command([*ENTRYPOINT, "take"]), out)
+    job.run_command([*ENTRYPOINT, "leave"])
     if directory is None:
         console.note(output.rstrip())
         return TrialResult(job.name, code, None, None, "the runner in the cluster rejected the trial")

@@ -79,7 +79,7 @@ class ComposeBackend(Backend):
 
         ``copies`` is the folder for copies of bind mounts, and ``image`` the image that can delete them.
         """
-        self._engine.ask("version")
+        self._engine.run("version")
         return {
             "engine": self._engine.host or self._engine.endpoint(),
             "within_s": self.deploy.within.seconds(),
@@ -360,7 +360,7 @@ def _remove_resources(engine: DockerEngine, name: str, within_s: float) -> None:
             return
         try:
             for arguments in commands:
-                engine.ask(*arguments, within_s=within_s)
+                engine.run(*arguments, within_s=within_s)
         except NetworkError as error:
             failure = str(error)
             time.sleep(RETRY_S)
@@ -371,7 +371,7 @@ def _removal_commands(engine: DockerEngine, name: str) -> list[list[str]]:
     """Return the ``docker`` arguments that remove a deployment's remaining resources, in order."""
 
     def labelled(*listing: str, label: str = LABEL) -> list[str]:
-        return engine.ask(*listing, "--quiet", "--filter", f"label={label}={name}").split()
+        return engine.run(*listing, "--quiet", "--filter", f"label={label}={name}").split()
 
     volumes, marker_prefix = labelled("volume", "ls"), name + OWNS
     # The containers of hooks have only Compose's label, whose value is just as unique.

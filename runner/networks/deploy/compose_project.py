@@ -303,7 +303,7 @@ class ComposeProject:
             if mount.volume and mount.volume not in declared
         }
         for volume in volumes.values():
-            self._engine.ask(
+            self._engine.run(
                 "volume", "create", "--label", f"{LABEL}={self._name}", self._name + OWNS + volume
             )
         self._run_docker_with_retries("rm", "--force", container.id)

@@ -62,7 +62,7 @@ class MountCopies:
             getattr(data_folder, function)(*map(str, paths), **options)
             return
         mounts = [*(f"{source}:{source}:ro" for source in sources), f"{self.folder}:{self.folder}"]
-        self._engine.ask(
+        self._engine.run(
             *("run", "--rm", "--network=none", "--userns=host", "--user=0", "--security-opt=label=disable"),
             *(f"--label={LABEL}={self.folder.stem}", *(f"--volume={mount}" for mount in mounts)),
             *("--entrypoint=python3", self._image, "-c", inspect.getsource(data_folder) + _CALL),
@@ -128,7 +128,7 @@ class ComposeStorage:
     def _reset(self, mount: Mount) -> None:
         """Wipe a node's mount: delete a volume, or restore a bind mount's copy from its original."""
         if mount.volume:
-            self._engine.ask("volume", "rm", "--force", mount.volume)
+            self._engine.run("volume", "rm", "--force", mount.volume)
             return
         copy = Path(mount.source)
         if not copy.resolve().is_relative_to(self._copies.folder.resolve()):

@@ -43,7 +43,7 @@ class AgentContainer:
             guard_command[0],
         ]
         try:
-            engine.ask("run", *run_options, *host_access, image, *guard_command[1:], within_s=PULL_WITHIN_S)
+            engine.run("run", *run_options, *host_access, image, *guard_command[1:], within_s=PULL_WITHIN_S)
             self._upload_agent()
         except NetworkError as error:
             self.remove()
@@ -63,7 +63,7 @@ class AgentContainer:
     def remove(self) -> None:
         """Stop the container, which heals first. If this fails, it exits on its own later."""
         try:
-            self._engine.ask("stop", "--time", "30", self._name, within_s=60)
+            self._engine.run("stop", "--time", "30", self._name, within_s=60)
         except NetworkError:
             return
 

@@ -215,7 +215,7 @@ def _check_engine(engine: str) -> Capability:
     """Check that the Docker engine at this endpoint (empty: the default) responds."""
     name, remedy = "docker", "install and start Docker; only 'driver: docker' needs it"
     try:
-        version = DockerEngine(engine).ask("version", "--format", "{{.Server.Version}}").strip()
+        version = DockerEngine(engine).run("version", "--format", "{{.Server.Version}}").strip()
     except NetworkError as error:
         return Capability(name, ok=False, needed=False, detail=str(error), remedy=remedy)
     return Capability(name, ok=True, needed=False, detail=f"Docker engine {version} responds")

@@ -74,7 +74,7 @@ class DockerEngine:
         """Build a ``docker`` command line for this engine."""
         return ["docker", *(["-H", self.host] if self.host else []), *arguments]
 
-    def ask(self, *arguments: str, within_s: float = COMMAND_TIMEOUT_S) -> str:
+    def run(self, *arguments: str, within_s: float = COMMAND_TIMEOUT_S) -> str:
         """Run a ``docker`` command and return its stdout. Raises NetworkError."""
         try:
             result = subprocess.run(
@@ -99,10 +99,12 @@ class DockerEngine:
             raise self._error_from(result.stderr.strip())
         return result.stdout
 
+    ask = run  # the released name
+
     def containers(self, labels: Iterable[str] = ()) -> list[Container]:
         """List containers with these ``KEY=VALUE`` labels, running or not. Raises NetworkError."""
         filters = [option for label in labels for option in ("--filter", f"label={label}")]
-        ids = self.ask("ps", "--all", "--quiet", "--no-trunc", *filters).split()
+        ids = self.run("ps", "--all", "--quiet", "--no-trunc", *filters).split()
         return self.inspect(ids)
 
     def inspect(self, ids: Sequence[str]) -> list[Container]:
@@ -110,13 +112,13 @@ class DockerEngine:
         if not ids:
             return []
         try:
-            output = self.ask("inspect", "--type", "container", *ids)
+            output = self.run("inspect", "--type", "container", *ids)
             return [_parse_container(inspected) for inspected in json.loads(output)]
         except NetworkError as error:
             if "no such" not in str(error).lower():
                 raise
             # One missing container fails the whole command, so repeat it with those that still exist.
-            existing_ids = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
+            existing_ids = set(self.run("ps", "--all", "--quiet", "--no-trunc").split())
             if not all(
                 len(reference) == 64 for reference in ids
             ):  # a full ID has 64 digits; others are names
@@ -125,11 +127,11 @@ class DockerEngine:
 
     def endpoint(self) -> str:
         """Return the endpoint, such as ``unix:///run/docker.sock``. Raises NetworkError."""
-        return self.ask("context", "inspect", "--format", "{{.Endpoints.docker.Host}}").strip()
+        return self.run("context", "inspect", "--format", "{{.Endpoints.docker.Host}}").strip()
 
     def ids(self) -> dict[str, str]:
         """Map every container's name to its ID with a single request. Raises NetworkError."""
-        lines = self.ask("ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}").splitlines()
+        lines = self.run("ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}").splitlines()
         ids_by_name: dict[str, str] = {}
         for container_id, names in (line.split(" ", 1) for line in lines):
             # Names with a slash are --link aliases.

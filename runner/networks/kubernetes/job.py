@@ -155,12 +155,14 @@ class RunnerJob:
         ]
         return sorted(pods, key=lambda pod: PHASES.index(pod["status"].get("phase", "Pending")))
 
-    def ask(self, argv: Sequence[str], data: bytes = b"") -> bytes:
+    def run_command(self, argv: Sequence[str], data: bytes = b"") -> bytes:
         """Run a command in the pod with ``data`` as stdin, and return its stdout. Raises NetworkError."""
         try:
             return exchange(self._execute(argv), data, within_s=EXEC_TIMEOUT_S)
         except ValueError as error:
             raise NetworkError(f"{self.namespace}/{self.name}: {error}") from None
+
+    ask = run_command  # the released name
 
     def speak(self, argv: Sequence[str]) -> ExecStream:
         """Start a command in the container and return its exec stream. Raises NetworkError."""

@@ -92,7 +92,7 @@ class Job:
         if self.index in self.lost:
             raise NetworkError("there is no room for it")
 
-    def ask(self, argv):
+    def run_command(self, argv):
         assert argv[-1] == "stay"
         return b""
 

@@ -104,7 +104,7 @@ def test_kube_follow_writes_a_manifest_only_with_the_evidence_option(monkeypatch
         def lines(self, words):
             return []
 
-        def ask(self, words):
+        def run_command(self, words):
             return packed() if words[-1] == "take" else GOOD.encode()
 
     def packed():
