@@ -21,20 +21,24 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
     """Rewrite each log below ``folder`` that contains a credential, with the credential masked.
 
     Return, for each rewritten log, how the byte offsets of its lines have shifted. A log that cannot be
-    rewritten is deleted instead.
+    read or rewritten is deleted instead.
     """
     if not REGISTRY:  # no credential is registered
         return {}
     shifts = {}
     for path in sorted(folder.rglob("*")):
         with suppress(OSError):
-            if (
-                path.is_file()
-                and not path.is_symlink()
-                and any(REGISTRY.text(block) != block for block in _blocks(path))
-            ):
+            if path.is_file() and not path.is_symlink() and _may_contain_credential(path):
                 shifts[str(path)] = _rewrite(path)
     return shifts
+
+
+def _may_contain_credential(path: Path) -> bool:
+    """Return whether a log contains a credential, or cannot be read to rule that out."""
+    try:
+        return any(REGISTRY.text(block) != block for block in _blocks(path))
+    except OSError:
+        return True
 
 
 def _rewrite(path: Path) -> Shifts:
