@@ -32,8 +32,8 @@ from runner.cli.shared.options import (
     Sign,
 )
 from runner.cli.shared.plan_preview import format_plan, make_plan
-from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish, placeholder_verdict
-from runner.cli.shared.trial_runner import duration_s, run_trial
+from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
+from runner.cli.shared.trial_runner import run_trial
 from runner.limits import MAX_JOBS, MAX_TRIALS
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -172,6 +172,7 @@ def run(
         allow_exec=allow_exec,
         keep_failed=keep_failed,
         blind_spots=blind_spots,
+        junit=junit,
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)
@@ -228,8 +229,6 @@ def run(
             options = replace(options, exports=exports)
             labelled_trials = [(str(file), scenario) for file, scenario in trials]
             results = _run_serially(labelled_trials, options, fail_fast=fail_fast)
-    if junit is not None:
-        _write_junit(junit, results, out)
     finish(results, options, interrupted=interrupted)
 
 
@@ -269,23 +268,3 @@ def _run_serially(
         if results[-1].interrupted:
             break
     return results
-
-
-def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
-    """Write the trials' JUnit report, with durations from their journals. A write error is only printed."""
-    from runner.reports.junit import junit
-
-    verdicts = [result.verdict or placeholder_verdict(result) for result in results]
-    folders = [
-        result.directory or out / str(verdict.get("run", ""))
-        for result, verdict in zip(results, verdicts, strict=True)
-    ]
-    durations = [
-        duration_s(inputs.read_events(folder)) if (folder / "journal.jsonl").is_file() else 0.0
-        for folder in folders
-    ]
-    try:
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(junit(verdicts, took_s=durations), encoding="utf-8")
-    except OSError as error:
-        console.note(f"seatrial: {file} could not be written: {error.strerror}")

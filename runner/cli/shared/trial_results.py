@@ -12,8 +12,9 @@ import typer
 
 from runner.api import manifest
 from runner.api.trial import TrialResult as TrialResult
+from runner.api.trial import duration_s
 from runner.api.trial import placeholder_verdict as placeholder_verdict
-from runner.cli.shared import console
+from runner.cli.shared import console, inputs
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
@@ -47,6 +48,7 @@ class TrialOptions:
     """Whether more than one trial was requested, regardless of how many ran."""
     verbose: bool = False
     blind_spots: bool = False
+    junit: Path | None = None
 
     @property
     def engine(self) -> RunOptions:
@@ -60,6 +62,8 @@ class TrialOptions:
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
     """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
+    if options.junit is not None:
+        _write_junit(options.junit, done, options.out)
     if options.evidence:  # set by ``--evidence`` or ``--sign``
         for result in done:
             folder = result.directory or options.out / str((result.verdict or {}).get("run", ""))
@@ -72,6 +76,26 @@ def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool 
             [*(result.exit_code for result in done), *([exit_codes.ABORTED] if interrupted else [])]
         )
     )
+
+
+def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
+    """Write the trials' JUnit report, with durations from their journals. A write error is only printed."""
+    from runner.reports.junit import junit
+
+    verdicts = [result.verdict or placeholder_verdict(result) for result in results]
+    folders = [
+        result.directory or out / str(verdict.get("run", ""))
+        for result, verdict in zip(results, verdicts, strict=True)
+    ]
+    durations = [
+        duration_s(inputs.read_events(folder)) if (folder / "journal.jsonl").is_file() else 0.0
+        for folder in folders
+    ]
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(junit(verdicts, took_s=durations), encoding="utf-8")
+    except OSError as error:
+        console.note(f"seatrial: {file} could not be written: {error.strerror}")
 
 
 def _report(results: list[TrialResult], options: TrialOptions) -> None:

@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from runner.api.trial import complete_trial
-from runner.api.trial import duration_s as duration_s
 from runner.cli.shared import console
 from runner.cli.shared.trial_results import TrialOptions, TrialResult
 from runner.records import exit_codes
