@@ -90,6 +90,14 @@ def explore(
     if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
     jobs = 1 if is_shared else session.jobs or 1
+    # This instance runs no trial. It handles the signals that arrive between two batches of trials.
+    outer = session.processes(jobs)
+
+    def batch_processes() -> Any:
+        processes = session.processes(jobs)
+        processes.outer = outer
+        return processes
+
     search = Search(
         loaded,
         space,
@@ -99,7 +107,7 @@ def explore(
         reset=reset_command,
         note=session.note,
         allow_exec=session.allow_exec,
-        processes=lambda: session.processes(jobs),
+        processes=batch_processes,
         per_network=per_network or (1 if is_shared or loaded.limits.time else PER_NETWORK),
         keep_going=keep_going,
     )
@@ -109,7 +117,7 @@ def explore(
         search.coverage.skipped.append(f"operations that need --allow-exec: {', '.join(commands)}")
         session.note(f"skipping {search.coverage.skipped[-1]}")
     try:
-        with session.running():
+        with session.running(), outer:
             try:
                 search.run(most=max_trials, within_s=within_s, rehearsals=SIMULATIONS)
             except (DirectoryError, OSError) as error:

@@ -120,6 +120,8 @@ class Processes(Generic[Key]):
         """Descriptors that trials keep open while they run."""
         self.cancel: threading.Event | None = None
         """An event with which another thread stops the trials."""
+        self.outer: Processes[Any] | None = None
+        """An instance whose block encloses this one's. A signal to either stops both."""
         self.is_signalled = False
 
     def __enter__(self) -> Self:
@@ -265,7 +267,9 @@ class Processes(Generic[Key]):
                 child.process.send_signal(signal.SIGTERM)
 
     def _check_cancel(self) -> None:
-        """Stop the trials if another thread has set the ``cancel`` event."""
+        """Stop the trials if another thread has set the ``cancel`` event, or if ``outer`` has stopped."""
+        if self.outer is not None and self.outer.stopped and not self.stopped:
+            self.stop(self.outer.stopped)
         if self.cancel and self.cancel.is_set() and not self.stopped:
             self.stop("the stop event")
 
@@ -311,6 +315,8 @@ class Processes(Generic[Key]):
         else:
             self.is_signalled = True
             self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
+            if self.outer is not None:
+                self.outer._handle_signal(number, frame)
 
 
 def _spawn(
