@@ -151,27 +151,27 @@ class Reader:
         Raises JournalError for any other invalid line, and for a journal without events. While ``brief``
         returns True, the node entries of samples may be omitted.
         """
-        line_number = 0
+        entries = 0  # the lines that are not blank
         deferred_error: JournalError | None = None
-        for line in file:
+        for line_number, line in enumerate(file, 1):
             if deferred_error:
                 raise deferred_error
             if not line.strip():
                 continue
-            line_number += 1
+            entries += 1
             try:
-                event = self._event(line, line_number, brief)
+                event = self._event(line, line_number, brief, is_first=entries == 1)
             except JournalError as e:
-                if line_number == 1 and not self._looks_torn(line):
+                if entries == 1 and not self._looks_torn(line):
                     raise
                 # The last line may be truncated, so this is corruption only if more lines follow.
                 deferred_error = e
                 continue
-            if line_number == 1:
-                self._check_first(event)
+            if entries == 1:
+                self._check_first(event, line_number)
             yield event
         self.torn = deferred_error is not None
-        if line_number == 0 or (line_number == 1 and deferred_error):
+        if entries == 0 or (entries == 1 and deferred_error):
             raise JournalError(f"{self.path}: the journal is empty")
 
     @staticmethod
@@ -181,11 +181,13 @@ class Reader:
         # The cut may lie inside the prefix, so compare only the length that both have.
         return not line.endswith(b"\n") and line[: len(prefix)] == prefix[: len(line)]
 
-    def _event(self, line: bytes, line_number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
+    def _event(
+        self, line: bytes, line_number: int, brief: Callable[[], bool] | None, *, is_first: bool
+    ) -> dict[str, Any]:
         """Decode one line. Raises JournalError unless it is an event with a name and a time."""
 
         def invalid(reason: str) -> JournalError:
-            problem = "not a journal" if line_number == 1 else "the journal is damaged here"
+            problem = "not a journal" if is_first else "the journal is damaged here"
             return JournalError(f"{self.path}:{line_number}: {problem}: {reason}")
 
         try:
@@ -200,14 +202,15 @@ class Reader:
             raise invalid("the event has no time 't'")
         return event
 
-    def _check_first(self, event: Event) -> None:
+    def _check_first(self, event: Event, line_number: int) -> None:
         """Raise JournalError unless the first event is a ``run`` header of a supported schema."""
         if event["event"] != "run":
             raise JournalError(
-                f"{self.path}:1: not a run journal: it begins with '{event['event']}' instead of 'run'"
+                f"{self.path}:{line_number}: not a run journal: "
+                f"it begins with '{event['event']}' instead of 'run'"
             )
         if event.get("schema") != SCHEMA:
             raise JournalError(
-                f"{self.path}:1: the journal has schema {event.get('schema')}, but this version of "
-                f"Seatrial reads schema {SCHEMA}"
+                f"{self.path}:{line_number}: the journal has schema {event.get('schema')}, "
+                f"but this version of Seatrial reads schema {SCHEMA}"
             )

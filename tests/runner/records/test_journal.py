@@ -167,3 +167,15 @@ def test_no_torn_or_damaged_journal_crashes_the_reader(tmp_path_factory, cut, fl
     path.write_bytes(data)
     with contextlib.suppress(JournalError):
         list(Reader(path).events())
+
+
+@pytest.mark.parametrize(
+    ("lines", "number"),
+    [([HEAD, "", "", "damaged", HEAD], 4), (["", "damaged", HEAD], 2), (["", {**HEAD, "schema": 99}], 2)],
+)
+def test_line_number_of_an_error_counts_blank_lines(tmp_path, lines, number):
+    path = tmp_path / "j"
+    path.write_text("".join(f"{line if isinstance(line, str) else json.dumps(line)}\n" for line in lines))
+    with pytest.raises(JournalError) as error:
+        list(Reader(path))
+    assert str(error.value).startswith(f"{path}:{number}: ")
