@@ -27,14 +27,14 @@ class ExperimentError(ValueError):
     """An invalid experiment; the message gives the reason and, if known, the position."""
 
 
-def _duplicate_key(keys: list[str]) -> str:
-    """Return the first duplicate key, or an empty string."""
+def _duplicate_key(keys: list[str]) -> str | None:
+    """Return the first duplicate key, or None."""
     seen: set[str] = set()
     for key in keys:
         if key in seen:
             return key
         seen.add(key)
-    return ""
+    return None
 
 
 class _Loader(yaml.CSafeLoader):
@@ -43,7 +43,7 @@ class _Loader(yaml.CSafeLoader):
     def construct_mapping(self, node: Any, deep: bool = False) -> dict[Any, Any]:
         if isinstance(node, yaml.MappingNode):
             keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
-            if duplicate := _duplicate_key(keys):
+            if (duplicate := _duplicate_key(keys)) is not None:
                 raise yaml.constructor.ConstructorError(
                     None, None, f"'{duplicate}' is given twice", node.start_mark
                 )
@@ -87,7 +87,7 @@ def _parse_json(text: str, file: str) -> Any:
         raise ExperimentError(f"{file}: {constant} is not a finite number")
 
     def reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-        if duplicate := _duplicate_key([key for key, _ in pairs]):
+        if (duplicate := _duplicate_key([key for key, _ in pairs])) is not None:
             raise ExperimentError(f"{file}: '{duplicate}' is given twice")
         return dict(pairs)
 

@@ -1,0 +1,12 @@
+"""Parsing of experiment files."""
+
+import pytest
+
+from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse
+
+
+@pytest.mark.parametrize("file", ["x.json", "x.yaml"])
+def test_empty_key_may_be_given_only_once(file):
+    assert parse(b'{"method": [], "": 1}', file)[""] == 1
+    with pytest.raises(ExperimentError):
+        parse(b'{"method": [], "": 1, "": 2}', file)
