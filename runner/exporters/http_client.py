@@ -19,11 +19,12 @@ from email.utils import parsedate_to_datetime
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
-from urllib.parse import SplitResult, urlsplit
+from urllib.parse import SplitResult
 
 from runner import input_files
 from runner.exporters.exporter import BadTarget, PermanentError, RetryableError
 from runner.redaction import REGISTRY, redact, register
+from runner.urls import split_url
 
 TIMEOUT_S = 10.0
 MAX_ERROR_BYTES = 4096
@@ -101,12 +102,12 @@ def _redacted(body: bytes) -> bytes:
 
 
 def parse_server_url(text: str, expected: str, secrets: Iterable[str], *, asks: bool = False) -> SplitResult:
-    """Parse and validate a target's server URL. Raises BadTarget.
+    """Parse and validate a target's server URL. Raises BadTarget, or ValueError for a bad host or port.
 
     ``expected`` is the message for a malformed URL. ``secrets`` names the variables to suggest if the URL
     contains credentials. ``asks`` allows a query string.
     """
-    url = urlsplit(text)
+    url = split_url(text)
     if url.scheme not in ("http", "https") or not url.hostname or url.fragment or (url.query and not asks):
         raise BadTarget(expected)
     if "@" in url.netloc + url.path:

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
-from urllib.parse import urlsplit
 
 from runner.exporters.exporter import BadTarget, Exporter
 from runner.exporters.notifications import Notice
 from runner.exporters.webhooks import Body, Webhook, required_secret
 from runner.redaction import register
+from runner.urls import split_url
 
 URL = "https://events.pagerduty.com"
 KEY = "SEATRIAL_PAGERDUTY_KEY"
@@ -44,7 +44,7 @@ def pagerduty(where: str) -> Callable[[], Exporter]:
     incident. An incident about an unhealed fault resolves once the fault is healed. Tested with a mock
     server.
     """
-    url = urlsplit(where or URL)
+    url = split_url(where or URL)
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
         raise BadTarget(
             "expected 'pagerduty' alone or with a URL, such as pagerduty:https://events.eu.pagerduty.com"

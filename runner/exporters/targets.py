@@ -43,8 +43,8 @@ def exporter_of(text: str) -> ExporterFactory:
         return KINDS[kind](where)
     except BadTarget:
         raise
-    except ValueError:  # the message of urlsplit quotes the address
-        raise BadTarget("the address is not a valid URL") from None
+    except ValueError:  # its message may quote the address
+        raise BadTarget("the address is not a valid URL: check its host and its port (1 to 65535)") from None
 
 
 def label(text: str) -> str:

@@ -16,6 +16,7 @@ from runner.exporters.exporter import BadTarget, Event, Exporter, PermanentError
 from runner.exporters.http_client import HttpStatusError, authorization, reason, secret, send_request
 from runner.exporters.notifications import Notice, Notices
 from runner.redaction import register
+from runner.urls import split_url
 
 Body = Mapping[str, Any]
 _PUBLIC = frozenset({"services", "webhooks", "workflows", "triggers", "seatrial"})
@@ -149,7 +150,7 @@ def address(kind: str, where: str, variable: str) -> str:
             f"or name another variable: {kind}:VARIABLE"
         )
     url = required_secret(where or variable)
-    parts = urlsplit(url)
+    parts = split_url(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or re.search(r"[\s\x00-\x1f]", url):
         raise BadTarget(f"{where or variable} does not contain a valid URL: expected https://…")
     return url

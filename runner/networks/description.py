@@ -6,11 +6,12 @@ file syntax directly; ``runner.scenario`` defines the syntax for the other class
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
 from faults.request import Request
@@ -18,6 +19,7 @@ from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
 from runner.networks.deploy.config import Deploy
 from runner.networks.tls import TlsField, TlsFields
 from runner.networks.topology import Topology
+from runner.urls import split_url
 
 SYSTEM_NAMESPACE_PREFIX = "kube-"
 """The prefix of Kubernetes system namespaces, which faults never target."""
@@ -27,6 +29,7 @@ Argument = Annotated[str, Field(json_schema_extra={"type": ["string", "number", 
 """A command argument, exactly as written in the file."""
 PortField = Annotated[int, Field(ge=1, le=65535)]
 FactName = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
+PORT_VARIABLE = r"\$port_[a-z0-9_]+"
 
 
 class Ready(Values):
@@ -49,6 +52,12 @@ class Ready(Values):
     """
     tls: TlsField = None
     """CA and client certificate for an ``https://`` URL."""
+
+    @field_validator("http")
+    @classmethod
+    def _valid_url(cls, url: str | None) -> str | None:
+        split_url(re.sub(PORT_VARIABLE, "65535", url or ""))
+        return url
 
     @model_validator(mode="after")
     def _tls_needs_https(self) -> Ready:

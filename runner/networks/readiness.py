@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, urlsplit
 from faults.fields import Duration
 from runner.networks.base import Driver, Meanwhile, NetworkError, group_of, nothing
 from runner.networks.command_variables import UnknownVariable, node_variables, substitute
-from runner.networks.description import Group, Ready
+from runner.networks.description import PORT_VARIABLE, Group, Ready
 from runner.networks.discovery import with_node_ports
 from runner.networks.node_files import NodeSubstitution
 from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
@@ -112,7 +112,7 @@ def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:
         ports = with_node_ports(group_of(driver.network, name), name).known_ports
         return substitute(match[0], {f"port_{key}": str(port) for key, port in ports.items()}, {})
 
-    return urlsplit(re.sub(r"\$port_[a-z0-9_]+", expand, ready.http or ""))
+    return urlsplit(re.sub(PORT_VARIABLE, expand, ready.http or ""))
 
 
 def _logs(driver: Driver, names: list[str], text: str, log_offsets: Mapping[str, int]) -> Mapping[str, Any]:

@@ -10,6 +10,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 from faults.fields import Values, problem
 from runner.networks.config import DriverKeys, SecretFields, Text
 from runner.networks.inventory.host import Host, UserField
+from runner.urls import split_url
 
 
 def _by_name(value: Any) -> Any:
@@ -23,11 +24,12 @@ def _by_path(value: Any) -> Any:
 
 
 def _plain_address(text: str) -> str:
-    """Reject a Consul address that has credentials, or a scheme other than HTTP and HTTPS."""
+    """Reject a Consul address with credentials, a malformed port, or a scheme other than HTTP and HTTPS."""
     if "@" in text or (("://" in text) and not text.startswith(("http://", "https://"))):
         raise problem(
             "address", "'{v}' is not a valid Consul address: write https://consul.example.org:8501", v=text
         )
+    split_url(text if "://" in text else f"//{text}")
     return text
 
 
