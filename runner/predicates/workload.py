@@ -118,6 +118,8 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             )
             if losses.unread:
                 counterexample += ", or more: the read-back is incomplete"
+            if losses.wrong:
+                counterexample += _quote_mismatch(load, "find", next(affected_writes(load, writes)).readers)
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
@@ -240,6 +242,8 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
                 f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
                 f"at {view.at(first.t)}; {stale_count} of {max(total, stale_count)} reads were stale"
             )
+            if first.wrong_value:
+                text += _quote_mismatch(load, "read", [first.reader])
             causes = (Cause(workload=load.name, key=load.key(first.stream, first.number)),)
             return replace(
                 evidence, counterexample=text, distance=float(stale_count), unit="readings", causes=causes
@@ -269,6 +273,12 @@ def describe_first_write(
     """Describe the first write in ``of``: its key, its acknowledgement, and its problem (``what``)."""
     write = next(affected_writes(load, of))
     return f"{write.key}, acknowledged by {write.node} at {view.at(write.at)}, {what} {names(write.readers)}"
+
+
+def _quote_mismatch(load: WorkloadHistory, lookup: str, readers: Sequence[str]) -> str:
+    """Return a clause with another value that one of the readers returned, or "" if none was recorded."""
+    mismatches = load.controls[lookup].mismatches
+    return next((f"; {mismatches[reader]}" for reader in readers if reader in mismatches), "")
 
 
 def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) -> tuple[Cause]:

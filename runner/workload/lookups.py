@@ -20,6 +20,8 @@ class Controls:
     """The latest response for a written key that was not found."""
     rejects_unsent: dict[str, bool] = field(default_factory=dict)
     """Node → whether a key that was never sent was not found."""
+    mismatches: dict[str, str] = field(default_factory=dict)
+    """Node → the first other value that the lookup returned, quoted with its key."""
 
 
 class ReadTimes:

@@ -15,6 +15,7 @@ from runner.workload.inclusion import SEEN_S
 from runner.workload.lookups import ReadTimes, StaleRead
 
 _STALE_BUCKET_S = 0.1
+_MAX_MISMATCH_LENGTH = 200
 
 
 def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
@@ -44,6 +45,7 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     if event.get("why"):
         load.reads.failures[reader] = str(event["why"])
     load.controls["read"].finds_written |= bool(event["there"])
+    _note_mismatch(load, "read", event)
     results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
     for result, ranges in results.items():
         for stream, first, last in _ranges(load, ranges, t):
@@ -54,6 +56,15 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
                 if result != "there":
                     stale = StaleRead(at, reader, stream.number, number, result == "wrong", count)
                     insort(load.reads.stale, stale)
+
+
+def _note_mismatch(load: WorkloadHistory, lookup: str, event: ReadEvent | FoundEvent) -> None:
+    """Keep the first other value that a lookup returned at each node, as one bounded line."""
+    if mismatch := event.get("mismatch"):
+        key, text = load.key(mismatch["stream"], mismatch["number"]), " ".join(str(mismatch["text"]).split())
+        load.controls[lookup].mismatches.setdefault(
+            event["node"], f"for {key} at {event['node']}, {text[:_MAX_MISMATCH_LENGTH]}"
+        )
 
 
 def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tuple[float, int, int]]:
@@ -77,6 +88,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     load, t = loads[event["load"]], float(event["t"])
     read_back = load.node_read_backs.setdefault(event["node"], NodeReadBack())
     load.controls["find"].finds_written |= bool(event.get("of"))
+    _note_mismatch(load, "find", event)
     height = event.get("height")
     if height is not None and (not read_back.heights or height > read_back.heights[-1]):
         read_back.times.append(t)

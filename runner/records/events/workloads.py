@@ -79,6 +79,14 @@ class LoadControlEvent(Stamped):
     why: NotRequired[str]
 
 
+class Mismatch(TypedDict):
+    """One of an event's ``wrong`` writes. ``text`` quotes the returned and the expected value."""
+
+    stream: int
+    number: int
+    text: str
+
+
 class FoundEvent(Stamped):
     """The written keys that a workload's read-back (``find``) returned at one node."""
 
@@ -88,6 +96,7 @@ class FoundEvent(Stamped):
     of: NotRequired[Ranges]
     twice: NotRequired[Ranges]
     wrong: NotRequired[Ranges]
+    mismatch: NotRequired[Mismatch]
     missing: NotRequired[Ranges]
     unconfirmed: NotRequired[Ranges]
     height: NotRequired[int | None]
@@ -104,6 +113,7 @@ class ReadEvent(Stamped):
     there: Ranges
     missing: Ranges
     wrong: NotRequired[Ranges]
+    mismatch: NotRequired[Mismatch]
     why: NotRequired[str]
 
 
