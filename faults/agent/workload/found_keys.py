@@ -20,6 +20,7 @@ class FoundKeys:
         self._pages: dict[tuple[int, int], bytearray] = {}
         self._new: dict[int, array[int]] = {}
         self._notes: dict[str, list[Key]] = {}
+        self._mismatch: dict[str, Any] | None = None
         self.height: int | None = None
         """The highest height read, if keys are read back from blocks."""
         self._reported_height: int | None = None
@@ -39,6 +40,11 @@ class FoundKeys:
     def note(self, result: str, key: Key) -> None:
         """Record that a key is there ``twice``, has a ``wrong`` value, or is ``missing``."""
         self._notes.setdefault(result, []).append(key)
+
+    def note_wrong(self, key: Key, reason: str) -> None:
+        """Record that a key has a ``wrong`` value. Each report includes the first such ``reason``."""
+        self.note("wrong", key)
+        self._mismatch = self._mismatch or {"stream": key[0], "number": key[1], "text": reason}
 
     @property
     def has_duplicates(self) -> bool:
@@ -78,4 +84,6 @@ class FoundKeys:
             },
         }
         fields |= {result: number_ranges.by_stream(keys) for result, keys in notes.items()}
+        if self._mismatch:
+            fields["mismatch"], self._mismatch = self._mismatch, None
         return fields if self.height is None else {**fields, "height": self.height}

@@ -112,7 +112,7 @@ class KeyReadBack:
         elif kind in (REFUSED, WRONG) and self._is_final_round:
             self._found_keys.note("missing", key)
             if kind == WRONG:
-                self._found_keys.note("wrong", key)
+                self._found_keys.note_wrong(key, reason)
         else:
             self._retries.append(key)
         if self._timer is None:

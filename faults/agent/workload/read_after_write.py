@@ -25,11 +25,14 @@ class Reader:
         self.in_flight = 0
         self._results: dict[str, list[Key]] = {}
         self._failure = ""
+        self._mismatch: dict[str, Any] | None = None
 
     def _on_response(self, key: Key, _: float, outcome: Outcome) -> None:
         """Record a read's result under ``there``, ``missing`` or ``wrong``, or else the reason it failed."""
         self.in_flight -= 1
         kind, reason = outcome
+        if kind == WRONG and not self._mismatch:
+            self._mismatch = {"stream": key[0], "number": key[1], "text": reason}
         if kind in _RESULTS:
             self._results.setdefault(_RESULTS[kind], []).append(key)
         else:
@@ -40,7 +43,9 @@ class Reader:
         update: dict[str, Any] = {name: number_ranges.by_stream(keys) for name, keys in self._results.items()}
         if self._failure:
             update["why"] = self._failure
-        self._results, self._failure = {}, ""
+        if self._mismatch:
+            update["mismatch"] = self._mismatch
+        self._results, self._failure, self._mismatch = {}, "", None
         return {"node": self.node, "there": {}, "missing": {}, **update} if update else None
 
 
