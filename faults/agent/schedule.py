@@ -93,9 +93,8 @@ class Schedule:
         self._pending = [without_nodes(change, names) for change in self._pending]
 
     def clear(self) -> None:
-        """Drop the pending changes and forget the started changes."""
+        """Drop the pending changes. Remember the started ones, so that a late resend cannot undo a heal."""
         self._pending = []
-        self._started = {}
 
 
 def _is_same(change: Change, started: Change | None) -> bool:

@@ -73,6 +73,19 @@ def test_resent_change_that_has_already_begun_is_not_repeated(ready: Agent) -> N
     assert ready.event("began", key="cut")["generation"] == 4
 
 
+def test_change_that_is_resent_after_the_lease_has_expired_is_not_repeated(ready: Agent) -> None:
+    """A request can be stuck in a stalled connection for longer than the lease."""
+    start = ready.ask("hello")["now"]
+    down = {"at": start + 0.1, "key": "down", "state": DOWN}
+    ready.ask("reconcile", generation=1, changes=[down])
+    ready.event("began", key="down")
+    ready.ask("renew", lease=0.1)
+    ready.event("lease")
+    ready.ask("reconcile", generation=2, changes=[down, {"at": start + 0.2, "key": "up", "state": {}}])
+    ready.event("began", key="up")
+    assert [e["key"] for e in ready.events if e["event"] == "began"] == ["lease"]
+
+
 def test_invalid_change_is_rejected_and_pending_changes_are_kept(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     ready.ask("reconcile", generation=1, changes=[{"at": start + 0.3, "key": "kept", "state": {}}])
