@@ -112,6 +112,9 @@ def _verify_lasting(
             Evidence("processes", EXPECTED[claim], text, max(times, default=interval.start), True)
         )
     healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
+    # If the runner stalled before it sent the fault, no report of a heal can follow.
+    if healed is False and unreported == nodes and index.line.near(interval.start) is None:
+        healed, heal_problem = None, "the fault was never applied"
     return ClaimResult(
         False if disproved else (None if unreported or exited or unsampled else True),
         healed,
@@ -358,14 +361,16 @@ def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float,
 def _restored_early(
     index: JournalIndex, node: str, claim: ProcessClaim, start: float, due: float | None
 ) -> float | None:
-    """Return the scheduled heal time ``due`` if the node had restarted by then, otherwise None.
+    """Return the scheduled heal time ``due`` if the node ran again by then, otherwise None.
 
     This happens when an expired lease restores the node before the scheduled heal.
     """
-    sample = first_sample_after(index, node, due) if claim == "down" and due is not None else None
-    if sample is None or sample.state != "running":
+    sample = None if due is None else first_sample_after(index, node, due)
+    if due is None or sample is None or sample.state != "running":
         return None
-    return due if verify_new_processes(index, node, start, float(due or 0))[0] else None
+    if claim == "paused":
+        return due if _first_event(index, "resumed", node, start, due) else None
+    return due if verify_new_processes(index, node, start, due)[0] else None
 
 
 def _start_deadline(index: JournalIndex, node: str, due: float) -> float:

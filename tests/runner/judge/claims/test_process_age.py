@@ -1,5 +1,7 @@
 """Observed process start times expose an agent that reports a restart without performing it."""
 
+import pytest
+
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, names, scenario
 
@@ -71,6 +73,28 @@ def test_node_restarted_before_the_planned_heal_counts_as_healed():
 
     assert crashed(17.9).healed is True
     assert crashed(2.0).healed is False  # it never was down
+
+
+@pytest.mark.parametrize(("stopped_until", "healed"), [(18.0, True), (30.0, False)])
+def test_node_resumed_by_an_expired_lease_is_healed_if_it_runs(stopped_until, healed):
+    def looks(t, node):
+        return "stopped" if node == "n1" and 10 < t < stopped_until else "running"
+
+    journal = Journal(World(names(4), looks=looks), until=30.0)
+    journal.step("nap", "pause", 10.0, 15.0, targets=["n1"], claims=("paused",))
+    journal.model(10.0, {"status": {"n1": {"is": "paused"}}}).add("paused", 10.02, node="n1", pids=[4])
+    journal.add("lease", 17.9).add("resumed", 17.9, node="n1", pids=[4]).model(22.0, {})
+    assert fault(journal)[0].healed is healed
+
+
+@pytest.mark.parametrize(("kind", "claim"), [("pause", "paused"), ("kill", "down")])
+def test_fault_that_never_reached_the_agent_is_unverified_rather_than_unhealed(kind, claim):
+    journal = Journal(World(names(4), born=lambda t, n: 2.0), until=30.0)
+    journal.step("unsent", kind, 10.0, 15.0, targets=["n1"], claims=(claim,))
+    found, verdict = fault(journal.add("lease", 12.0).model(22.0, {}))
+    assert found.effective is not True
+    assert found.healed is None
+    assert verdict.exit_code == 3
 
 
 def test_supervisor_restart_is_tolerated_if_the_process_is_promptly_killed():
