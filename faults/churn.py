@@ -169,23 +169,26 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         Raises ChoiceError if a rate per time unit (``per``) has no step duration, if a count rounds to zero,
         or if there are too many events.
         """
-        counts = []
-        for rate in (self.leave, self.join):
-            if rate is not None and rate.per and pool.lasting_s is None:
-                raise ChoiceError(f"'{rate}' is a rate: the step needs a finite duration in 'for'")
-            count = 0 if rate is None else rate.count(size, pool.lasting_s or 0.0, pool.quorum)
-            if rate is not None and not count:
-                duration_text = f" in {pool.lasting_s:g}s" if rate.per else ""
-                raise ChoiceError(
-                    f"{describe(self)}: {rate} of {size} nodes{duration_text} rounds to zero nodes"
-                )
-            counts.append(count)
-        if sum(counts) > MAX_EVENTS:
+        leaves = self._count(self.leave, size, pool)
+        joins = self._count(self.join, size, pool)
+        if leaves + joins > MAX_EVENTS:
             raise ChoiceError(
-                f"{describe(self)}: {sum(counts):,} leaves and joins exceed the limit of {MAX_EVENTS:,}: "
+                f"{describe(self)}: {leaves + joins:,} leaves and joins exceed the limit of {MAX_EVENTS:,}: "
                 "lower the rate or shorten 'for'"
             )
-        return counts[0], counts[1]
+        return leaves, joins
+
+    def _count(self, rate: Rate | None, size: int, pool: Pool) -> int:
+        """Return the number of events that a rate gives for ``size`` nodes. Raises ChoiceError."""
+        if rate is None:
+            return 0
+        if rate.per and pool.lasting_s is None:
+            raise ChoiceError(f"'{rate}' is a rate: the step needs a finite duration in 'for'")
+        count = rate.count(size, pool.lasting_s or 0.0, pool.quorum)
+        if not count:
+            duration_text = f" in {pool.lasting_s:g}s" if rate.per else ""
+            raise ChoiceError(f"{describe(self)}: {rate} of {size} nodes{duration_text} rounds to zero nodes")
+        return count
 
     def _rates(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int]:
         """Return how many leaves and joins are spread over the step at a rate.
@@ -242,10 +245,12 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
 
     def claims(self) -> frozenset[str]:
         """Require evidence that leaving nodes stopped and joining nodes started."""
-        has_leaves, has_joins = self.leave is not None, self.join is not None
-        return frozenset(
-            claim for claim, required in (("down", has_leaves), ("started", has_joins)) if required
-        )
+        claims = set()
+        if self.leave is not None:
+            claims.add("down")
+        if self.join is not None:
+            claims.add("started")
+        return frozenset(claims)
 
 
 @dataclass

@@ -161,18 +161,23 @@ def parse_duration(value: Any) -> Duration:
                 )
             if match[2] not in {"ms", "s", "m", "h"}:
                 return Duration(float(match[1]), match[2])
-    hint = ""
-    if isinstance(value, int | float) and not isinstance(value, bool):
-        hint = f" (did you mean {value:g}s?)"
-    elif isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
-        short_unit = "ms" if match[2].startswith(("milli", "ms")) else match[2][0]
-        hint = f" (did you mean {match[1]}{short_unit}?)"
     raise problem(
         "duration",
         "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
         v=format_value(value),
-        hint=hint,
+        hint=_duration_hint(value),
     )
+
+
+def _duration_hint(value: Any) -> str:
+    """Suggest a duration for a bare number or a spelled-out unit; return "" for any other value."""
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return f" (did you mean {value:g}s?)"
+    if isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
+        number, unit = match[1], match[2]
+        short_unit = "ms" if unit.startswith(("milli", "ms")) else unit[0]
+        return f" (did you mean {number}{short_unit}?)"
+    return ""
 
 
 def parse_moment(value: Any) -> Moment:

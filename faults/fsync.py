@@ -48,7 +48,12 @@ class Fsync(Fault, Targets, kind="fsync"):
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add a rule that delays, stalls or fails the targets' sync calls on the matching files."""
-        action = "stall" if self.stall else "fail" if self.fail else "delay"
+        if self.stall:
+            action = "stall"
+        elif self.fail:
+            action = "fail"
+        else:
+            action = "delay"
         delay_s = 0.0 if self.delay is None else self.delay.seconds()
         # The start time serves as the rule's ID, so that each occurrence counts from its own start.
         rule = SyscallRule(

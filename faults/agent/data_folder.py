@@ -81,7 +81,8 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         for path in folders_and_links:
             _copy_owner(path, os.path.join(target, os.path.relpath(path, source)))
     except shutil.Error as problems:
-        raise OSError(errno.EIO, str(problems.args[0][0][-1])) from None  # the first error's message
+        failures = problems.args[0]  # each is (source, destination, message)
+        raise OSError(errno.EIO, str(failures[0][-1])) from None
 
 
 def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:

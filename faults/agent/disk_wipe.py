@@ -86,12 +86,8 @@ class DiskWiper:
         if remaining:
             return False, f"{remaining[0]} is still in its data folder"
         # An empty folder proves the loss only if the node keeps its data there.
-        return misplaced_data(node) or (
-            True,
-            f"of the files that it wrote in {data_folder}, {file_count or 'none'} "
-            f"{'was' if file_count == 1 else 'were'} left to "
-            "remove",
-        )
+        removed = f"{file_count or 'none'} {'was' if file_count == 1 else 'were'} left to remove"
+        return misplaced_data(node) or (True, f"of the files that it wrote in {data_folder}, {removed}")
 
 
 def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
@@ -125,12 +121,10 @@ def _written_outside(pids: Sequence[int], data_folder: str | None, log: str | No
         try:
             for fd in os.listdir(f"/proc/{pid}/fd"):
                 path = os.readlink(f"/proc/{pid}/fd/{fd}")
-                if (
-                    path in paths
-                    or path == log
-                    or not path.startswith("/")
-                    or path.startswith(_VIRTUAL_FILE_SYSTEMS)
-                ):
+                may_be_data = (
+                    path.startswith("/") and path != log and not path.startswith(_VIRTUAL_FILE_SYSTEMS)
+                )
+                if path in paths or not may_be_data:
                     continue
                 outside = data_prefix is None or not path.startswith(data_prefix)
                 if outside and os.path.isfile(path) and _is_open_for_overwrite(pid, fd):

@@ -11,6 +11,7 @@ import math
 import select
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
 Call = Callable[[], None]
 
@@ -39,6 +40,14 @@ class Timer:
         self.call = None
 
 
+class _HeapEntry(NamedTuple):
+    """A timer in the loop's heap. ``sequence`` keeps timers with equal times in their order of creation."""
+
+    due_at: float
+    sequence: int
+    timer: Timer
+
+
 class Loop:
     """An epoll event loop with timers."""
 
@@ -46,7 +55,7 @@ class Loop:
         self._poll = select.epoll()
         self._readers: dict[int, Call] = {}
         self._writers: dict[int, Call] = {}
-        self._timers: list[tuple[float, int, Timer]] = []
+        self._timers: list[_HeapEntry] = []  # a heap, so the next timer comes first
         self._sequence = itertools.count()
         self._stopped = False
 
@@ -71,9 +80,11 @@ class Loop:
 
     def _update_registration(self, fd: int) -> None:
         """Make epoll watch ``fd`` for exactly the events that have a callback."""
-        mask = (select.EPOLLIN if fd in self._readers else 0) | (
-            select.EPOLLOUT if fd in self._writers else 0
-        )
+        mask = 0
+        if fd in self._readers:
+            mask |= select.EPOLLIN
+        if fd in self._writers:
+            mask |= select.EPOLLOUT
         try:
             if not mask:
                 self._poll.unregister(fd)
@@ -86,7 +97,7 @@ class Loop:
     def at(self, when: float, call: Call) -> Timer:
         """Schedule a callback for monotonic time ``when`` (seconds). A past time is due immediately."""
         timer = Timer(call)
-        heapq.heappush(self._timers, (when, next(self._sequence), timer))
+        heapq.heappush(self._timers, _HeapEntry(when, next(self._sequence), timer))
         return timer
 
     def after(self, seconds: float, call: Call) -> Timer:
@@ -120,14 +131,13 @@ class Loop:
             call = self._writers.get(fd) if event & ~select.EPOLLIN else None
             if call:
                 call()
-            if self._timers and self._timers[0][0] <= now():
+            if self._timers and self._timers[0].due_at <= now():
                 break  # the earliest timer is due, and timeline changes take priority over input
         self._run_due_timers()
 
     def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
-        # ``_timers`` is a heap, so ``[0][0]`` is the due time of the next timer.
-        wait_s = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
+        wait_s = min(max_s, self._timers[0].due_at - now()) if self._timers else max_s
         # The next timer is approximate, so round up to epoll's resolution of 1 ms.
         if 0 < wait_s < max_s and self._may_overrun():
             return math.ceil(wait_s * 1000) / 1000
@@ -140,20 +150,20 @@ class Loop:
 
     def _may_overrun(self) -> bool:
         """Return whether the next timer may fire late: it is approximate, and no exact one is due with it."""
-        # ``_timers`` is a heap of (due time, sequence number, timer). Entry i has the children 2i+1 and 2i+2.
-        until = self._timers[0][0] + 2 * _FINAL_S  # a late wake-up could delay the timers due by then
+        # Entry i of the heap has the children 2i+1 and 2i+2.
+        until = self._timers[0].due_at + 2 * _FINAL_S  # a late wake-up could delay the timers due by then
         positions = [0]
         for position in positions:  # the heap's entries up to ``until`` form a tree at its root
-            if position < len(self._timers) and self._timers[position][0] <= until:
-                if self._timers[position][2].is_exact:
+            if position < len(self._timers) and self._timers[position].due_at <= until:
+                if self._timers[position].timer.is_exact:
                     return False
                 positions += [2 * position + 1, 2 * position + 2]
         return True
 
     def _run_due_timers(self) -> None:
-        """Pop the due entries (time, sequence number, timer) off the heap, and run those not cancelled."""
+        """Pop the due timers off the heap, and run those not cancelled."""
         current_time = now()
-        while self._timers and self._timers[0][0] <= current_time and not self._stopped:
-            call = heapq.heappop(self._timers)[2].call
+        while self._timers and self._timers[0].due_at <= current_time and not self._stopped:
+            call = heapq.heappop(self._timers).timer.call
             if call:
                 call()

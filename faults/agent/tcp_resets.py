@@ -170,10 +170,8 @@ def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, 
         for reply in diag_socket.ask(_BY_FAMILY, DUMP, request):
             # Byte 0 is the address family. The socket ID has both ports, then both 16-byte addresses.
             identity = reply[_ID]
-            source_port, target_port = (
-                int.from_bytes(identity[:2], "big"),
-                int.from_bytes(identity[2:4], "big"),
-            )
+            source_port = int.from_bytes(identity[:2], "big")
+            target_port = int.from_bytes(identity[2:4], "big")
             source = _unpack_address(reply[0], identity[4:20])
             target = _unpack_address(reply[0], identity[20:36])
             if node_by_address.get(source) == node and target in node_by_address:

@@ -268,25 +268,36 @@ class StoppedThreads:
         their sender.
         """
         intercepted_signals: list[int] = []
-        for _ in range(_MAX_SINGLE_STEPS):
-            if not inside(registers(tid).position):
-                ptrace(INTERRUPT, tid)
-                ptrace(CONT, tid)
-                break
-            ptrace(SINGLESTEP, tid)
-            if not self._stops_again(tid, intercepted_signals):
-                return True
-        else:  # the vDSO retries until the kernel's time data is stable; single steps are too slow
-            ptrace(CONT, tid)
-            time.sleep(_FREE_RUN_S)
-            ptrace(INTERRUPT, tid)
-        # Resume the thread past any other stops, until it reaches the stop requested above.
+        if not self._leave_and_interrupt(tid, inside, intercepted_signals):
+            return True  # the thread is gone, so it is no longer inside
+        # Resume the thread past any other stops, until it reaches the requested interrupt stop.
         # The bits of a wait status above the lowest 16 hold the ptrace event.
         while self._stops_again(tid, intercepted_signals) and self._held_stops[tid] >> 16 != EVENT_STOP:
             ptrace(CONT, tid)
         for signum in intercepted_signals:
             _libc.syscall(current_architecture().tgkill, self.pid, tid, signum)
         return tid not in self._held_stops or not inside(registers(tid).position)
+
+    def _leave_and_interrupt(
+        self, tid: int, inside: Callable[[ThreadPosition], bool], intercepted_signals: list[int]
+    ) -> bool:
+        """Run a thread until ``inside`` is false, and request an interrupt stop. False if the thread is gone.
+
+        If single steps do not get the thread out, it runs freely for a moment, and may still be inside.
+        """
+        for _ in range(_MAX_SINGLE_STEPS):
+            if not inside(registers(tid).position):
+                ptrace(INTERRUPT, tid)
+                ptrace(CONT, tid)
+                return True
+            ptrace(SINGLESTEP, tid)
+            if not self._stops_again(tid, intercepted_signals):
+                return False
+        # The vDSO retries until the kernel's time data is stable, for which single steps are too slow.
+        ptrace(CONT, tid)
+        time.sleep(_FREE_RUN_S)
+        ptrace(INTERRUPT, tid)
+        return True
 
     def _stops_again(self, tid: int, intercepted_signals: list[int]) -> bool:
         """Wait for a resumed thread to stop; return False if it exited.

@@ -284,7 +284,9 @@ class TracedNode:
         attempts. Ptrace stops are handled during the backoff; otherwise a thread that receives many signals
         would never advance.
         """
-        deadline, backoff_s, attempt = time.monotonic() + STOP_TIMEOUT_S, 0.001, 0
+        deadline = time.monotonic() + STOP_TIMEOUT_S
+        backoff_s = 0.001
+        attempt = 0
         while True:
             yield attempt
             attempt += 1

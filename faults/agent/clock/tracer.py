@@ -16,7 +16,7 @@ import select
 import signal
 import socket
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -99,14 +99,13 @@ class TracerService:
                 for candidate in processes
                 if candidate not in traced_node.processes and candidate not in problems
             ]
-            if attempt and not new_pids:
-                break
+            if attempt > 0 and not new_pids:
+                return self._build_reply(traced_node, skew, problems)
             for pid in new_pids:
                 problems.update(tracer.call(partial(_for_each_pid, [pid], traced_node.attach)))
             self.pump()
-        else:
-            # Pid 0 stands for the node as a whole.
-            problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
+        # Pid 0 stands for the node as a whole.
+        problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
         return self._build_reply(traced_node, skew, problems)
 
     def adopt(self, node: str, pid: int, line: Line) -> dict[str, Any]:
@@ -251,11 +250,15 @@ class TracerService:
         A process in the middle of an exec or fork is not patched until its ptrace stop is handled. Retries
         are limited per process (``_RETRIES_PER_PROCESS``) and in total (``_TOTAL_RETRIES``).
         """
-        rows, total_retries = [], _TOTAL_RETRIES
+        rows = []
+        total_retries_left = _TOTAL_RETRIES
         for pid in pids:
-            row, retries = self._measure(pid, skew), _RETRIES_PER_PROCESS
-            while row and skew and not offset_matches(row) and retries and total_retries:
-                retries, total_retries = retries - 1, total_retries - 1
+            row = self._measure(pid, skew)
+            for _ in range(min(_RETRIES_PER_PROCESS, total_retries_left)):
+                has_wrong_offset = row and skew and not offset_matches(row)
+                if not has_wrong_offset:
+                    break
+                total_retries_left -= 1
                 time.sleep(_RETRY_DELAY_S)
                 self.pump()
                 # Drop an observer's command, which may have been unrecognisable during its exec.
@@ -291,31 +294,8 @@ class TracerService:
         return row
 
     def _release(self, node_state: ClockedNode) -> dict[str, Any]:
-        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs.
-
-        Restoring is repeated because a patched process may fork meanwhile.
-        """
-        handled_pids: set[int] = set()
-        problems: dict[int, str] = {}
-        for _ in range(_ROUNDS):
-            patched_pids = [
-                candidate for candidate in self._patched_pids(node_state) if candidate not in problems
-            ]
-            if not patched_pids:
-                break
-            if node_state.traced_node is None or node_state.tracer is None:
-                node_state.traced_node, node_state.tracer = TracedNode(None), Tracer()
-            traced_node = node_state.traced_node
-            # Without a skew, children that are forked from now on are restored too.
-            traced_node.skew = None
-            problems.update(node_state.tracer.call(partial(_for_each_pid, patched_pids, traced_node.restore)))
-            handled_pids.update(patched_pids)
-            self.pump()
-        else:
-            # Pid 0 stands for the node as a whole.
-            problems[0] = (
-                f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
-            )
+        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs."""
+        handled_pids, problems = self._restore_all(node_state)
         if node_state.traced_node and node_state.tracer:
             node_state.tracer.call(node_state.traced_node.close)
             node_state.tracer.end()
@@ -326,6 +306,33 @@ class TracerService:
                     problems[pid] = "its vDSO differs from the kernel's original"
         messages = [_process_message(pid, text) for pid, text in problems.items()]
         return {"pids": sorted(handled_pids), "offset_ns": [], "problems": messages, "restored": not problems}
+
+    def _restore_all(self, node_state: ClockedNode) -> tuple[Set[int], dict[int, str]]:
+        """Restore the node's patched processes. Return the pids that were handled, and the problems by pid.
+
+        Restoring is repeated because a patched process may fork meanwhile.
+        """
+        handled_pids: set[int] = set()
+        problems: dict[int, str] = {}
+        for _ in range(_ROUNDS):
+            patched_pids = [
+                candidate for candidate in self._patched_pids(node_state) if candidate not in problems
+            ]
+            if not patched_pids:
+                return handled_pids, problems
+            if node_state.traced_node is None or node_state.tracer is None:
+                node_state.traced_node, node_state.tracer = TracedNode(None), Tracer()
+            traced_node = node_state.traced_node
+            # Without a skew, children that are forked from now on are restored too.
+            traced_node.skew = None
+            problems.update(node_state.tracer.call(partial(_for_each_pid, patched_pids, traced_node.restore)))
+            handled_pids.update(patched_pids)
+            self.pump()
+        # Pid 0 stands for the node as a whole.
+        problems[0] = (
+            f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
+        )
+        return handled_pids, problems
 
     def _patched_pids(self, node_state: ClockedNode) -> Iterator[int]:
         """Yield the pids of the node's processes whose vDSO is patched."""

@@ -50,8 +50,9 @@ def _parse_function_symbols(image: bytes) -> Vdso:
     """Read the function symbols of a 64-bit ELF image, through its program headers and dynamic section."""
     headers_start = struct.unpack_from("<Q", image, 32)[0]  # e_phoff
     header_size, header_count = struct.unpack_from("<HH", image, 54)  # e_phentsize, e_phnum
-    # Subtracting the load bias converts a virtual address to an offset in the image.
-    load_bias, loaded_end, dynamic_segment = None, 0, (0, 0)
+    load_bias = None  # subtracting it converts a virtual address to an offset in the image
+    loaded_end = 0
+    dynamic_start = dynamic_size = 0
     for entry_offset in range(headers_start, headers_start + header_size * header_count, header_size):
         segment_type, _, offset, address, _, file_size, _, _ = struct.unpack_from(
             "<IIQQQQQQ", image, entry_offset
@@ -60,11 +61,10 @@ def _parse_function_symbols(image: bytes) -> Vdso:
             load_bias = address - offset if load_bias is None else load_bias
             loaded_end = max(loaded_end, offset + file_size)
         elif segment_type == _PT_DYNAMIC:
-            dynamic_segment = (offset, file_size)
+            dynamic_start, dynamic_size = offset, file_size
     if load_bias is None:
         raise ValueError("the ELF image has no loadable segment")
     # The dynamic section is an array of 16-byte (tag, value) entries.
-    dynamic_start, dynamic_size = dynamic_segment
     tags: dict[int, int] = {}
     for entry_offset in range(dynamic_start, dynamic_start + dynamic_size, 16):
         tag, value = struct.unpack_from("<QQ", image, entry_offset)

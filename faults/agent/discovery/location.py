@@ -148,7 +148,8 @@ class NodeLocation:
         self.is_discovery_suspended = what is None
         self.what = what or self.what
         self.main = self.group = self.sandbox = None
-        self._related_pids, self.host_namespace_polls = {}, 0
+        self._related_pids = {}
+        self.host_namespace_polls = 0
 
     def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Discover the node's processes, falling back on its last main process if that still runs.
@@ -209,7 +210,8 @@ class NodeLocation:
         A new namespace is opened, with a netlink socket inside it, before the previous one is released.
         """
         self.main = found.main
-        self.group, self.sandbox = found.group or self.group, found.sandbox
+        self.group = found.group or self.group
+        self.sandbox = found.sandbox
         if found.main:
             self._related_pids[found.main.pid] = found.main.started
         inode = os.stat(found.namespace).st_ino
@@ -226,7 +228,9 @@ class NodeLocation:
             os.close(fd)
             raise
         self.leave()
-        self.namespace, self.inode, self._netlink = fd, os.fstat(fd).st_ino, netlink
+        self.inode = os.fstat(fd).st_ino
+        self.namespace = fd
+        self._netlink = netlink
         return True
 
     def refresh_addresses(self) -> bool:
@@ -245,7 +249,8 @@ class NodeLocation:
         is_unchanged = (global_addresses, link_local) == (self.addresses, self.link_local_addresses)
         if is_unchanged or not (global_addresses or link_local):
             return False
-        self.addresses, self.link_local_addresses = global_addresses or self.addresses, link_local
+        self.addresses = global_addresses or self.addresses
+        self.link_local_addresses = link_local
         return True
 
     def leave(self) -> None:
@@ -272,7 +277,10 @@ class NodeLocation:
             return container_members
         if self.group is not None:
             return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
-        processes = everybody()
+        return self._track_descendants(everybody())
+
+    def _track_descendants(self, processes: Mapping[int, Member]) -> list[Member]:
+        """Update the node's known processes from the process table, and return them."""
         # Keep the known processes that still run. The start time detects a reused pid.
         related = {
             pid: started

@@ -48,7 +48,10 @@ def run_restart_command(
     ``awaited`` receives (pid, error). It is stored in ``node.awaited`` for as long as this start is pending.
     With ``delegate``, the runner performs the start instead of the command.
     """
-    state_before_start, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
+    # ``start_if_stopped`` sets these two when it queues the command.
+    state_before_start = SupervisorState()
+    exit_count = 0
+    deadline = now() + _POLICY_S
 
     def finish(error: str, error_type: type[str] = str) -> None:
         """Fail the start, unless the wait has already ended."""
@@ -94,21 +97,26 @@ def run_restart_command(
         would kill the policy's instance.
         """
         nonlocal state_before_start, exit_count
-        if state.status in ("running", "restarting") and now() < deadline:
+        is_active = state.status in ("running", "restarting")
+        if is_active and now() < deadline:
             return False
         state_before_start, exit_count = state, node.exit_count
         # The command resets the supervisor's restart counter, which may have shown a failed start.
-        if node.restart_offset is not None and state.status in ("running", "restarting"):
+        if node.restart_offset is not None and is_active:
             has_failed = (state.restarts or 0) > node.restart_offset + exit_count
             node.is_counter_lost = has_failed or state.status == "running"
         _enqueue(loop, node, start_command)
         return True
 
+    def report_if_pending() -> None:
+        if overdue and node.awaited is awaited:
+            overdue()
+
     start_command = QueuedCommand(
         argv=node.spec.back, wanted=lambda: node.awaited is awaited, ended=on_command_ended, delegate=delegate
     )
     node.awaited = awaited
-    overdue_timer = loop.after(_OVERDUE_S, lambda: overdue() if overdue and node.awaited is awaited else None)
+    overdue_timer = loop.after(_OVERDUE_S, report_if_pending)
     if node.spec.state:
         _poll_state(loop, node, awaited, start_if_stopped, delay_s=0.0)
     else:

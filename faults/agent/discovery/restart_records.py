@@ -120,6 +120,7 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
     try:
         if _is_running(record):
             return None
+        # Any process in a private namespace belongs to the node.
         if not record["shared"] and members([inode], ExcludedProcesses())[inode]:
             return None
         identity = record.get("identity")

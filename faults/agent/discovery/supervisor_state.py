@@ -26,11 +26,14 @@ class SupervisorState(NamedTuple):
 def parse_state(line: str) -> SupervisorState:
     """Parse ``STATUS CODE RESTARTS INSTANCE``, or a unit's properties as ``NAME=VALUE`` words."""
     fields = line.split()
-    if not fields or "=" not in fields[0]:
-        status, code, restarts, *instance = (*fields, "", "", "")  # missing fields are empty
-        return SupervisorState(
-            status, _parse_int(code) or 0, _parse_int(restarts), " ".join(instance).strip()
-        )
+    if fields and "=" in fields[0]:
+        return _parse_unit_properties(fields)
+    status, code, restarts, *instance = (*fields, "", "", "")  # missing fields are empty
+    return SupervisorState(status, _parse_int(code) or 0, _parse_int(restarts), " ".join(instance).strip())
+
+
+def _parse_unit_properties(fields: list[str]) -> SupervisorState:
+    """Parse a systemd unit's ``NAME=VALUE`` properties."""
     properties = {name: value for name, _, value in (field.partition("=") for field in fields)}
     status = "exited" if properties.get("ActiveState") in ("inactive", "failed") else "running"
     code_or_signal = _parse_int(properties.get("ExecMainStatus", "")) or 0

@@ -106,7 +106,7 @@ class NodeTracker:
             self._timeline.follow_locations()
             self.moved()
         for node in absent:
-            self._apply(node, new_members=[], reason="it is gone", moved=True, held=False)
+            self._apply(node, new_members=[], reason="it is gone", moved=True, is_faulted=False)
 
     def leave(self, names: Sequence[str], done: Callable[[list[str]], None]) -> None:
         """Hand these nodes over to another host, removing all their local faults.
@@ -212,10 +212,11 @@ class NodeTracker:
             return _Change(reason, moved=True)
         if addresses_changed:
             return _Change("its addresses have changed", moved=True)
-        if location.main and (
-            not previous_main
-            or (previous_main.pid, previous_main.started) != (location.main.pid, location.main.started)
-        ):
+        main = location.main
+        if main is None:
+            return None
+        # The start time detects a reused pid.
+        if previous_main is None or (previous_main.pid, previous_main.started) != (main.pid, main.started):
             return _Change("its process was replaced by another process", moved=False)
         return None
 
@@ -263,9 +264,12 @@ class NodeTracker:
             return  # the agent just started this process, with its faults already applied
         is_faulted = self._timeline.concerns(node.name, moved=moved) and bool(members)
         # A new process of a running, unfaulted node needs neither faults nor an event.
-        if reason is None and not is_faulted and not had_no_processes and node.ended_at is None:
+        was_running = not had_no_processes and node.ended_at is None
+        if reason is None and was_running and not is_faulted:
             return
-        self._apply(node, external_members, reason or "a new process appeared", moved=moved, held=is_faulted)
+        self._apply(
+            node, external_members, reason or "a new process appeared", moved=moved, is_faulted=is_faulted
+        )
 
     def _update_main(self, node: Node, main: Member | None) -> None:
         """Watch the node's main process, and record its supervisor and identity for a later restart."""
@@ -304,10 +308,12 @@ class NodeTracker:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(own_pid, signal.SIGKILL)
 
-    def _apply(self, node: Node, new_members: list[Member], reason: str, *, moved: bool, held: bool) -> None:
+    def _apply(
+        self, node: Node, new_members: list[Member], reason: str, *, moved: bool, is_faulted: bool
+    ) -> None:
         """Apply the active faults to new processes or namespaces, then emit a ``place`` event.
 
-        ``held`` means that a fault is active on the node, so the time until it is reapplied counts as leaked.
+        If the node ``is_faulted``, the time until its faults are reapplied counts as leaked.
         """
         polled_at = self._checked_at.get(node.name)
         start_times = [start_time(member) for member in new_members]
@@ -321,10 +327,11 @@ class NodeTracker:
             nonlocal pending
             pending -= 1
             if not pending:
-                self._emit_location(node, reason, max(0.0, now() - unfaulted_since) if held else 0.0)
+                self._emit_location(node, reason, max(0.0, now() - unfaulted_since) if is_faulted else 0.0)
 
-        # Kill or pause the new processes, unless the node is already being signalled (``task``) or started.
-        if node.want.status in (DOWN, PAUSED) and new_members and node.task is None and not node.starting:
+        # Kill or pause the new processes, unless the node is already being signalled or started.
+        is_busy = node.task is not None or node.starting
+        if node.want.status in (DOWN, PAUSED) and new_members and not is_busy:
             pending += 1
             self._nodes.reapply_status(node, unfaulted_since, step_done)
         # Apply any clock skew to the new processes.

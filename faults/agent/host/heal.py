@@ -104,12 +104,12 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
         if daemon and waited > _RECONNECT_S:  # its client has had time to reconnect
             open_records[:] = read_open(folder.path) or open_records
             _terminate(daemon)
-        elif (
-            not daemon and waited > _STATUS_TIMEOUT_S and (holder := folder.holder()) and holder.get("since")
-        ):
-            open_records[:] = read_open(folder.path) or open_records
-            # The holder is a daemon (it has ``since``) that does not respond, so it serves no client.
-            _terminate(holder)
+        elif not daemon and waited > _STATUS_TIMEOUT_S:
+            holder = folder.holder()
+            # Only a daemon records ``since``. One that does not respond serves no client.
+            if holder and holder.get("since"):
+                open_records[:] = read_open(folder.path) or open_records
+                _terminate(holder)
         if waited > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"

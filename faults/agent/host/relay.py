@@ -83,7 +83,13 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
     the daemon never replied, stdin is still open, and the input is small. After EOF on stdin, the daemon has
     ``_FINAL_OUTPUT_S`` to send its remaining output.
     """
-    replied, stdin_open, deadline = False, True, None
+    replied = False
+    stdin_open = True
+    deadline = None  # set at EOF on stdin
+
+    def must_stop() -> bool:
+        return replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
+
     poll = select.poll()
     poll.register(0, select.POLLIN)  # descriptor 0 is stdin
     poll.register(sock, select.POLLIN)
@@ -97,13 +103,15 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
             if sock.fileno() in ready:
                 chunk = sock.recv(_CHUNK_BYTES)
                 if not chunk:
-                    return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
-                replied, pending = True, b""
+                    return pending, must_stop()
+                replied = True
+                pending = b""
                 _write_stdout(chunk)
             elif 0 in ready:
                 chunk = os.read(0, _CHUNK_BYTES)
                 if not chunk:
-                    stdin_open, deadline = False, time.monotonic() + _FINAL_OUTPUT_S
+                    stdin_open = False
+                    deadline = time.monotonic() + _FINAL_OUTPUT_S
                     poll.unregister(0)
                     sock.shutdown(socket.SHUT_WR)
                     continue
@@ -111,7 +119,7 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
                     pending += chunk
                 sock.sendall(chunk)
     except ConnectionError:  # from the socket; ``_write_stdout`` exits if the client closed stdout
-        return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
+        return pending, must_stop()
 
 
 def _write_stdout(block: bytes) -> None:

@@ -15,7 +15,7 @@ import time
 import traceback
 from typing import Any
 
-from faults.agent.host.state_folder import UNDONE, FolderLocked, StateFolder
+from faults.agent.host.state_folder import UNDONE, FolderLocked, Lock, StateFolder
 from faults.agent.kernel import syscalls
 from faults.agent.undo import UndoLog
 from faults.agent.undo_handlers import undo_all
@@ -68,23 +68,28 @@ def _watch(folder: StateFolder, daemon_pidfd: int, run: str) -> None:
     poll = select.poll()
     poll.register(daemon_pidfd, select.POLLIN)
     poll.poll()
-    for _ in range(_LOCK_TRIES):
-        try:
-            lock = folder.lock({"run": run, "owner": "watcher"})
-            break
-        except FolderLocked:
-            # The lock is held by another process that will undo the records, or by a daemon descriptor that
-            # is about to close.
-            if folder.removed:
-                return
-            time.sleep(_LOCK_RETRY_S)
-    else:
+    lock = _lock_with_retries(folder, run)
+    if lock is None:
         return
     undo = UndoLog(folder.path)
     failed = undo_open(folder, undo, by="watcher")
     for record in failed:
         print(f"could not undo: {record}", file=sys.stderr)
     lock.release()
+
+
+def _lock_with_retries(folder: StateFolder, run: str) -> Lock | None:
+    """Lock the folder. Return None if it stays locked, or is removed meanwhile."""
+    for _ in range(_LOCK_TRIES):
+        try:
+            return folder.lock({"run": run, "owner": "watcher"})
+        except FolderLocked:
+            # The lock is held by another process that will undo the records, or by a daemon descriptor that
+            # is about to close.
+            if folder.removed:
+                return None
+            time.sleep(_LOCK_RETRY_S)
+    return None
 
 
 def _init_child(keep_fds: set[int]) -> None:

@@ -14,7 +14,7 @@ import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from faults.agent.ports import Ports
 from faults.agent.reply import Refused
@@ -24,6 +24,14 @@ _BASE_PORTS = (9, 19)
 _PORT_STEP = 20
 _NO_NAMESPACE = -1
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+class _OpenedNode(NamedTuple):
+    """A node's address, with an open descriptor and the identity (device, inode) of its namespace."""
+
+    address: str
+    ns: int
+    identity: tuple[int, int]
 
 
 def is_address(text: str) -> bool:
@@ -123,15 +131,14 @@ class WatchedNodes:
         marks a node that temporarily has no namespace and is unreachable. Raises Refused.
         """
         described = list(described)
-        # Name → (address, namespace descriptor, namespace identity), or None for a node to remove.
-        opened: dict[str, tuple[str, int, tuple[int, int]] | None] = {}
+        opened: dict[str, _OpenedNode | None] = {}  # None for a node to remove
         try:
             for item in described:
                 opened[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
         except BaseException:
             for opened_node in opened.values():
                 if opened_node is not None:
-                    _close_namespace(opened_node[1])
+                    _close_namespace(opened_node.ns)
             raise
         changed = frozenset(
             node_name
@@ -145,7 +152,7 @@ class WatchedNodes:
             existing = self._nodes.get(name)
             # An unchanged node keeps its old namespace descriptor, so the new one is not needed.
             if existing is not None and name not in changed and opened_node is not None:
-                _close_namespace(opened_node[1])
+                _close_namespace(opened_node.ns)
                 continue
             if existing is not None:
                 _close_namespace(existing.ns)
@@ -157,7 +164,10 @@ class WatchedNodes:
                 self._nodes[name] = WatchedNode(
                     name, index, address, ns, identity, self._free_slot(name, address, identity)
                 )
-        # Update the details that do not affect a node's sockets: its processes and secondary addresses.
+        self._update_details(described)
+
+    def _update_details(self, described: Iterable[dict[str, Any]]) -> None:
+        """Update the details that do not affect a node's sockets: its processes and secondary addresses."""
         for item in described:
             if existing := self._nodes.get(str(item["name"])):
                 group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
@@ -206,22 +216,21 @@ class WatchedNodes:
     def _next_index(self) -> int:
         return max((node.index for node in self._nodes.values()), default=-1) + 1
 
-    def _differs(self, name: str, opened_node: tuple[str, int, tuple[int, int]] | None) -> bool:
+    def _differs(self, name: str, opened_node: _OpenedNode | None) -> bool:
         """Return whether a result of ``_open_node`` (None: removal) changes the address or namespace."""
         old = self._nodes[name]
         if opened_node is None:
             return True
-        address, _, identity = opened_node
-        return (old.address, old.identity) != (address, identity)
+        return (old.address, old.identity) != (opened_node.address, opened_node.identity)
 
     @staticmethod
-    def _open_node(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
+    def _open_node(item: dict[str, Any]) -> _OpenedNode:
         """Open a node's namespace, and return its address, descriptor and identity. Raises Refused."""
         name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
         if not is_address(address):
             raise Refused(f"node {name}: {address!r} is not an IP address")
         if item.get("away"):  # the node temporarily has no namespace
-            return address, _NO_NAMESPACE, (0, 0)
+            return _OpenedNode(address, _NO_NAMESPACE, (0, 0))
         try:
             ns = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except OSError as error:
@@ -229,7 +238,7 @@ class WatchedNodes:
                 f"node {name}: cannot open its network namespace {path}: {error.strerror}", "missing"
             ) from None
         status = os.fstat(ns)
-        return address, ns, (status.st_dev, status.st_ino)
+        return _OpenedNode(address, ns, (status.st_dev, status.st_ino))
 
     def ports_of(self, name: str) -> Ports:
         """Return a node's declared ports."""

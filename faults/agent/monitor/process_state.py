@@ -82,6 +82,22 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
         for node in nodes
         if not node.group and node.identity[1] not in shared_inodes
     }
+    _scan_processes(summaries)
+    # The other nodes are identified by their cgroup, or by the PIDs that the agent has listed.
+    by_cgroup_or_pids = {
+        node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
+        for node in nodes
+        if node.group or node.shared
+    }
+    return {
+        name: summaries[namespace]
+        for name, namespace in inodes.items()
+        if namespace in summaries and name not in by_cgroup_or_pids
+    } | by_cgroup_or_pids
+
+
+def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
+    """Add each process in /proc to the summary of its namespace (by inode), and prune the caches."""
     all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if summaries else []
     now = time.monotonic()
     for name in all_pids:
@@ -107,17 +123,6 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
         _close_cached(name)
     if len(_non_auxiliary) > 2 * len(all_pids) + 1000:  # most of them have ended
         _non_auxiliary.clear()
-    # The other nodes are identified by their cgroup, or by the PIDs that the agent has listed.
-    by_cgroup_or_pids = {
-        node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
-        for node in nodes
-        if node.group or node.shared
-    }
-    return {
-        name: summaries[namespace]
-        for name, namespace in inodes.items()
-        if namespace in summaries and name not in by_cgroup_or_pids
-    } | by_cgroup_or_pids
 
 
 def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:

@@ -76,22 +76,24 @@ class _Target:
         self.height: int | str | None = None  # last queried
 
     def take_due_query(self, now: float, every: float) -> Query | None:
-        """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart.
+        """Return the query to send in the round at ``now``, if any, and advance the query's schedule.
 
-        A query that is due within half an interval is sent in this round.
+        Rounds are ``every`` s apart. A query that is due within half an interval is sent in this round.
         """
-        entry, due_at, is_in_flight = self.entry, self.due_at, self.exchange is not None
-        if is_in_flight or now < due_at - every / 2:
+        entry = self.entry
+        is_in_flight = self.exchange is not None
+        if is_in_flight or now < self.due_at - every / 2:
             return None
         query = entry.question
         # A query by block height needs a new height, and its previous outcome must have been reported.
         if entry.by_height:
             if self.next_height_query is None or self.outcome is not None:
                 return None
-            (self.height, query), self.next_height_query = self.next_height_query, None
+            self.height, query = self.next_height_query
+            self.next_height_query = None
         if entry.every is not None:
             # The query has its own interval. Keep its schedule, but do not catch up on missed intervals.
-            self.due_at = max(due_at, now - entry.every) + entry.every
+            self.due_at = max(self.due_at, now - entry.every) + entry.every
         return query
 
 
@@ -218,7 +220,8 @@ class RoundObserver:
         self._round_due_at = due_at
         # Only small single-host networks are scanned, and less often while no fault is near.
         is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
-        if config.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.remote:
+        is_scannable = len(self._nodes) <= SCANNED_NODES and not self._nodes.remote
+        if config.sweep and is_scan_due and is_scannable:
             self._scanned_at = now
             self._start_scan(round_id)
         # A large network without recent changes reads its connections less often.

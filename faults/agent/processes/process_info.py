@@ -49,15 +49,16 @@ def listens(pid: int, parent: int) -> bool:
     for table in ("udp", "udp6", "tcp", "tcp6"):
         with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
             file.readline()  # the header
-            # Field 1 is the local address and port, 3 the state, and 9 the inode.
             for fields in map(str.split, file):
-                if table.startswith("tcp") and fields[3] != _TCP_LISTEN:
+                state = fields[3]
+                if table.startswith("tcp") and state != _TCP_LISTEN:
                     break  # listening sockets come first
+                local_address, inode = fields[1], fields[9]
                 # A UDP server's socket is unconnected and has a fixed port (the last 4 hex digits).
                 is_udp_server = (
-                    fields[3] == _UDP_UNCONNECTED and int(fields[1][-4:], 16) < _FIRST_EPHEMERAL_PORT
+                    state == _UDP_UNCONNECTED and int(local_address[-4:], 16) < _FIRST_EPHEMERAL_PORT
                 )
-                if fields[9] in socket_inodes and (is_udp_server or fields[3] == _TCP_LISTEN):
+                if inode in socket_inodes and (is_udp_server or state == _TCP_LISTEN):
                     return True
     return False
 

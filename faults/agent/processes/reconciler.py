@@ -151,28 +151,36 @@ class Nodes:
             )
         # ``back`` is the host command that restarts an attached node.
         elif node.spec.back:
-            on_appeared = partial(self._on_start_result, why, callback, node)
-            on_crashed = partial(self._exited_unseen, why, callback, node)
-            self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
-            # A start by the runner (``delegate``) is never overdue, because its hooks may take minutes.
-            delegate = start_delegate(self._emit, node)
-            overdue = None if delegate else partial(self._start_overdue, node)
-            run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
+            self._start_by_command(node, why, callback)
         else:
-            # The agent starts the process itself.
-            self._stop_timer(node)
-            node.log_size_at_start = size(node.spec.log) if node.spec.log else 0
-            try:
-                if why == "first":
-                    self.volumes.mount(name, node.spec.data, node.spec.disk)
-                    write_files(node.spec.data, node.spec.files)
-                    self.volumes.sync(name)
-                    self.disks.record_initial_files(node)
-            except OSError as problem:
-                callback(name, None, f"a file of {name} could not be written: {problem}")
-                return
-            node.starting = True
-            self._starter.start(node, partial(self._on_start_result, why, callback))
+            self._start_process(node, why, callback)
+
+    def _start_by_command(self, node: Node, why: str, callback: Started) -> None:
+        """Start an attached node with its host command, or have the runner start it."""
+        on_appeared = partial(self._on_start_result, why, callback, node)
+        on_crashed = partial(self._exited_unseen, why, callback, node)
+        self._emit("awaited", node=node.name, why=why)  # first, because the command may fail at once
+        # A start by the runner (``delegate``) is never overdue, because its hooks may take minutes.
+        delegate = start_delegate(self._emit, node)
+        overdue = None if delegate else partial(self._start_overdue, node)
+        run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
+
+    def _start_process(self, node: Node, why: str, callback: Started) -> None:
+        """Have the agent start a node's process. Before the first start, set up its data directory."""
+        name = node.name
+        self._stop_timer(node)
+        node.log_size_at_start = size(node.spec.log) if node.spec.log else 0
+        try:
+            if why == "first":
+                self.volumes.mount(name, node.spec.data, node.spec.disk)
+                write_files(node.spec.data, node.spec.files)
+                self.volumes.sync(name)
+                self.disks.record_initial_files(node)
+        except OSError as problem:
+            callback(name, None, f"a file of {name} could not be written: {problem}")
+            return
+        node.starting = True
+        self._starter.start(node, partial(self._on_start_result, why, callback))
 
     def _on_start_result(
         self, reason: str, done: Started, node: Node, pid: int | None, error: str | None
@@ -337,8 +345,9 @@ class Nodes:
             self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
             if old.status == DOWN and node.task is None:
                 self.storage.perform(node)
-            # A wipe was added while the node is already down.
-            if new.status == old.status == DOWN and new.wipe and not old.wipe and node.task is None:
+            stays_down = new.status == old.status == DOWN
+            is_wipe_added = new.wipe and not old.wipe
+            if stays_down and is_wipe_added and node.task is None:
                 self._begin_task(node, self._down_task(node, since))  # a pending task would do the wipe
                 continue
             if (new.status, new.version) == (old.status, old.version):
@@ -418,7 +427,8 @@ class Nodes:
         # An attached node that the agent has no command to start can only be restarted externally.
         needs_supervisor = is_attached and not node.startable
         # Leave a node alone if it was never started or was stopped for good.
-        if not node.start_requested or not (node.startable or node.spec.supervised or needs_supervisor):
+        can_restart = node.startable or node.spec.supervised or needs_supervisor
+        if not node.start_requested or not can_restart:
             return
         # If the runner must replace the node's container first, this method is called again afterwards.
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):

@@ -104,8 +104,9 @@ class StartAudit:
         node = restart.node
         restart.was_down |= node.want.status == DOWN
         is_attached = node.start_requested and self._nodes.get(node.name) is node
-        # The node is back if it has a new main process (``lineage[0]`` is the old one) and may keep it.
-        is_back = node.pid not in (None, *restart.lineage[:1]) and not (node.must_stop or is_stopping(node))
+        old_pid = restart.lineage[0] if restart.lineage else None
+        has_new_process = node.pid is not None and node.pid != old_pid
+        is_back = has_new_process and not node.must_stop and not is_stopping(node)
         if is_attached and not is_back:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
@@ -212,7 +213,8 @@ class StartAudit:
                 suspect_codes.append(child.code)
         # If events were lost or the successful start went unseen, a failed start may have been missed too.
         is_complete = self._events is not None and self._events.overflows == restart.overflows
-        if is_supervised and lineage and restart.lineage and not (launcher and is_complete):
+        may_have_missed_start = launcher is None or not is_complete
+        if is_supervised and lineage and restart.lineage and may_have_missed_start:
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
             suspect_codes.append(None)
         if suspect_codes:

@@ -159,15 +159,15 @@ class Starter:
         spawner = self._spawners.get(name)
         if spawner is None:
             ready(node, None, f"{node.name}: there is no spawner {name!r}")
-        else:
-            try:
-                if node.needs_setup_files:
-                    _restore_files(node.spec)
-            except OSError as problem:
-                ready(node, None, f"{node.name} could not be set up again: {problem}")
-                return
-            node.needs_setup_files = False
-            spawner.ask(node, partial(self._on_spawner_reply, node, ready))
+            return
+        try:
+            if node.needs_setup_files:
+                _restore_files(node.spec)
+        except OSError as problem:
+            ready(node, None, f"{node.name} could not be set up again: {problem}")
+            return
+        node.needs_setup_files = False
+        spawner.ask(node, partial(self._on_spawner_reply, node, ready))
 
     def _on_spawner_reply(
         self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None

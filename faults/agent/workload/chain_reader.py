@@ -181,7 +181,8 @@ class ChainReader:
     def _run(self) -> Steps[None]:
         """Poll the chain for new blocks and, once the audit is requested, try it until there is a result."""
         while self._result is None:
-            expected_keys, expired = self._expected_keys, monotonic() >= self._deadline
+            expected_keys = self._expected_keys  # None until the audit is requested
+            expired = monotonic() >= self._deadline
             try:
                 yield from self._probe_future_block()
                 yield from self._follow(thorough=expired)
@@ -241,7 +242,8 @@ class ChainReader:
 
     def _try_audit(self, expected_keys: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Read the chain again. Keep the result if it has every key, or if this is the ``last`` attempt."""
-        started_at, self._audit_attempts = monotonic(), self._audit_attempts + 1
+        started_at = monotonic()
+        self._audit_attempts += 1
         self._retry_at = started_at + _POLL_S
         audit = yield from self._read_again()
         if audit.finds.has_duplicates:  # a reorg during the pass may have moved a key ahead of it
@@ -261,7 +263,8 @@ class ChainReader:
 
     def _read_again(self) -> Steps[_Audit]:
         """Read all blocks from the first height to the tip, and collect their keys and arrival times."""
-        audit, last_height = _Audit(FoundKeys(self.node)), self._first_height - 1
+        audit = _Audit(FoundKeys(self.node))
+        last_height = self._first_height - 1
         while last_height < self._tip:
             # Probing as far as the known tip bridges a run of empty slots of any length.
             distance_to_tip = max(1, self._tip - last_height - 1)
@@ -290,15 +293,18 @@ class ChainReader:
             return (yield from self._parse(height, reply))
         self._failure = reply.why
         for distance in distances:
-            if (yield from self._fetch(height + distance)).state == PRESENT:
-                break
-        else:
-            return None
-        for slot in range(height, height + distance + 1):
+            probe_reply = yield from self._fetch(height + distance)
+            if probe_reply.state == PRESENT:
+                return (yield from self._first_block_between(height, height + distance))
+        return None
+
+    def _first_block_between(self, lowest: int, highest: int) -> Steps[_Block]:
+        """Return the first block at or above ``lowest``, given that ``highest`` has just had a block."""
+        for slot in range(lowest, highest + 1):
             reply = yield from self._fetch(slot, below_tip=True)
             if reply.state == PRESENT:
                 return (yield from self._parse(slot, reply))
-        raise _Unreadable(f"block {height + distance} disappeared while it was read")
+        raise _Unreadable(f"block {highest} disappeared while it was read")
 
     def _fetch(self, height: int, *, below_tip: bool = False) -> Steps[Reply]:
         """Request a block, with retries. Raises _Unreadable if all attempts fail.
@@ -324,7 +330,8 @@ class ChainReader:
 
     def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
         """Extract a block's keys, and record when this version of the block appeared."""
-        block, appeared_by = _Block(height, keys=[], wrong=[]), monotonic()
+        block = _Block(height, keys=[], wrong=[])
+        appeared_by = monotonic()
         pause_at = appeared_by + _SLICE_S
         for key, intact in self._finder.transactions(reply.body):
             (block.keys if intact else block.wrong).append(key)
@@ -332,8 +339,8 @@ class ChainReader:
                 # Yield to the event loop, so that a large block does not delay the workload's requests.
                 yield _Pause(1e-6)
                 pause_at = monotonic() + _SLICE_S
-        # The digest of its keys identifies the block. It appeared after the height was last seen absent.
-        digest, appeared_after = sum(map(hash, block.keys)), self._absent_at.pop(height, -inf)
+        digest = sum(map(hash, block.keys))  # identifies this version of the block
+        appeared_after = self._absent_at.pop(height, -inf)
         previous = self._sightings.get(height)
         if previous is not None and previous.digest == digest:  # the same block as before
             appeared_after, appeared_by = previous.after, previous.by

@@ -72,11 +72,12 @@ class CommandTransport:
 
     def look(self, now: float) -> None:
         """Fail queued requests whose deadline has passed."""
-        # A queued request is (request key, command, deadline).
-        while self._waiting and self._waiting[0][2] <= now:
-            self._done(
-                self._waiting.popleft()[0], now, (UNSENT, ClientFailure("too many programs at a time"))
-            )
+        while self._waiting:
+            key, _, deadline = self._waiting[0]
+            if deadline > now:
+                break
+            self._waiting.popleft()
+            self._done(key, now, (UNSENT, ClientFailure("too many programs at a time")))
 
     def reset(self, why: str) -> None:
         """Do nothing: running commands finish in the old network namespace."""

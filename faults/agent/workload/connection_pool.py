@@ -159,7 +159,8 @@ class Connection:
             if not data:
                 self._pool.broken(self, "reset")
             return
-        self._response, self.last_active_at = None, monotonic()
+        self._response = None
+        self.last_active_at = monotonic()
         token, self.token = self.token, None
         keep_alive = response.keep_alive and bool(data) and not self._unsent
         if is_first_read and keep_alive:
@@ -189,7 +190,9 @@ class Pool:
         failed: FailureCallback,
     ) -> None:
         """Create a pool of at most ``most`` connections to the endpoint of the query ``place``."""
-        self.loop, self._nodes, self._endpoint, self._max_connections = loop, nodes, place, most
+        self.loop, self._nodes = loop, nodes
+        self._endpoint = place
+        self._max_connections = most
         self.on_response, self._failed = answered, failed
         self.header_cache: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""
@@ -296,10 +299,13 @@ class Pool:
 
     def look(self, now: float) -> None:
         """Expire overdue requests and connections; call this several times a second."""
-        # A queued request is (token, data, deadline).
         waiting = self._waiting
-        while waiting and waiting[0][2] <= now:
-            self._failed(waiting.popleft()[0], False, self._failure)  # False: nothing was sent
+        while waiting:
+            token, _, deadline = waiting[0]
+            if deadline > now:
+                break
+            waiting.popleft()
+            self._failed(token, False, self._failure)  # False: nothing was sent
         # Only connections that are not idle can time out. Use a copy, because a timeout removes its entry.
         any_busy = len(self._idle) < len(self._connections)
         connections_to_check = self._connections[:] if any_busy else []

@@ -171,7 +171,8 @@ class ResponseClassifier:
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
-        document, succeeded = None, status // 100 == 2
+        succeeded = status // 100 == 2
+        document = None
         # Parse the body only if a condition needs it, or if it is small and may hold an error.
         if self._needs_json or (len(body) < _MAX_ERROR_BYTES and (self._rpc or _ERROR_MARKER.search(body))):
             try:
@@ -186,12 +187,8 @@ class ResponseClassifier:
             and (failure := self._failure_in_body(document, succeeded))
         ):
             return failure
-        # For a lookup, only a "not found" status is definite. For a write, any 4xx status except 408 is.
         if not succeeded:
-            is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
-            reason = f"status {status}"
-            kind = REFUSED if is_definite else UNKNOWN
-            return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
+            return self._classify_failed_status(status)
         # The configured error fields report a failure unless they are absent, empty or zero.
         for json_path in self._errors:
             if error := _as_number(value_at(document, json_path)):
@@ -202,6 +199,14 @@ class ResponseClassifier:
         ):
             return REFUSED, reason
         return DONE if self._value is None else self._value.compare(body, fill)
+
+    def _classify_failed_status(self, status: int) -> Outcome:
+        """Classify an HTTP status other than 2xx as a definite refusal or an unknown outcome."""
+        # For a lookup, only a "not found" status is definite. For a write, any 4xx status except 408 is.
+        is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
+        reason = f"status {status}"
+        kind = REFUSED if is_definite else UNKNOWN
+        return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
 
     def _judge_text(self, body: bytes, fill: Fill) -> Outcome:
         """Classify a 2xx response that is not JSON. Only a condition that gives its exact text accepts it."""
@@ -223,7 +228,8 @@ class ResponseClassifier:
         error = document.get("error") or document.get("errors")
         if self._rpc and document.get("error") is not None:
             return self._classify_error(document["error"])
-        if error and not (self._success_condition is not None and self._success_condition.is_about_errors):
+        ok_checks_errors = self._success_condition is not None and self._success_condition.is_about_errors
+        if error and not ok_checks_errors:
             return self._classify_error(error[0] if isinstance(error, list) else error)
         if self._success_condition is not None or not succeeded:
             return None

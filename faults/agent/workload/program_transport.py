@@ -239,11 +239,17 @@ class ProgramTransport:
 
     def look(self, now: float) -> None:
         """Fail requests whose deadline has passed."""
-        # A queued request is (request key, key text, line, deadline).
-        while self._waiting and self._waiting[0][3] <= now:
-            self._done(self._waiting.popleft()[0], now, (UNSENT, self._failure))
-        while self._deadlines and self._deadlines[0][0] <= now:
-            _, wire_key = self._deadlines.popleft()
+        while self._waiting:
+            unsent_key, _, _, deadline = self._waiting[0]
+            if deadline > now:
+                break
+            self._waiting.popleft()
+            self._done(unsent_key, now, (UNSENT, self._failure))
+        while self._deadlines:
+            deadline, wire_key = self._deadlines[0]
+            if deadline > now:
+                break
+            self._deadlines.popleft()
             request_key = self._outstanding.get(wire_key)
             if request_key is not None:
                 # Keep the entry, so that a late response without a key is not matched to a later request.

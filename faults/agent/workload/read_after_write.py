@@ -66,7 +66,8 @@ class Reads:
         """Read a key that ``writer`` has acknowledged at the next ``fanout`` readers."""
         # Each writer's stream has its own round-robin position, which starts at the stream's index.
         stream = key[0]
-        index, wire_key = self._last_reader_index.get(stream, stream), key_text(self._prefix, key)
+        index = self._last_reader_index.get(stream, stream)
+        wire_key = key_text(self._prefix, key)
         for _ in self.readers:  # at most one full cycle
             index = (index + 1) % len(self.readers)
             reader = self.readers[index]

@@ -95,7 +95,9 @@ class RegisterClient:
     def _on_response(self, key: Key, at: float, response: Response) -> None:
         """Record a finished operation for the history, and report its outcome to the stream."""
         call, index, started_at = self._pending.pop(key)
-        outcome, value = _OUTCOMES.get(response.outcome[0], UNKNOWN), None
+        response_kind, _ = response.outcome
+        outcome = _OUTCOMES.get(response_kind, UNKNOWN)
+        value = None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _MAX_VALUE_LENGTH)
             # Remember only values that this workload writes, for a later compare-and-set to expect.

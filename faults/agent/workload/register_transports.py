@@ -186,11 +186,14 @@ class ProgramRegisters(ProgramTransport):
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
         """Classify a reply, including those to reads and CAS. A value that was read replaces the reason."""
-        kind, (status, _, value) = self._kinds[key], reply.strip().partition(b" ")
+        kind = self._kinds[key]
+        status, _, value = reply.strip().partition(b" ")
         if kind == READ and status == b"missing":
             return DONE
         if kind == READ and status == b"found" and value:
             return ACKED, value.strip().decode(errors="replace")
         if kind == READ and status == b"ok":
             return UNKNOWN, "a read needs the reply 'found VALUE' or 'missing'"
-        return (CONFLICT, "") if (kind, status) == (CAS, b"conflict") else super()._outcome(key, reply)
+        if kind == CAS and status == b"conflict":
+            return CONFLICT, ""
+        return super()._outcome(key, reply)

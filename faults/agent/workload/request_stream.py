@@ -63,7 +63,8 @@ class Stream:
         """Send the requests that are due, and return the scheduled time of the next one."""
         # Request n is due at ``first + n * interval``. Numbers from ``end`` on belong to another host.
         node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.transport.ask
-        number, deadline = self.sent, now + self._timeout
+        number = self.sent
+        deadline = now + self._timeout
         due = self.first + number * self._interval_s
         batch_end = min(number + _MAX_PER_TICK, self.end)
         while due <= now and number < batch_end:
@@ -75,19 +76,20 @@ class Stream:
 
     def done(self, asked: Key, at: float, outcome: Outcome) -> None:
         """Record the outcome of the request ``asked`` (stream, number), which finished at the time ``at``."""
+        _, number = asked
         self._settled += 1
         if outcome is DONE:
-            self._acked.append((asked[1], at))
+            self._acked.append((number, at))
             return
         kind, reason = outcome
         if isinstance(reason, (ClientFailure, ErrorResponse)):
-            self._causes.setdefault(reason.cause, []).append(asked[1])
+            self._causes.setdefault(reason.cause, []).append(number)
         # Every definite failure is reported as refused, even that of a request that was never sent.
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
         # There are too many distinct reasons, so keep only the part before the details.
         if reason not in reasons and len(reasons) >= _MAX_REASONS:
             reason = reason.partition(":")[0]
-        reasons.setdefault(reason, []).append(asked[1])
+        reasons.setdefault(reason, []).append(number)
 
     def report(self) -> dict[str, Any] | None:
         """Return this stream's entry for a ``load`` event, or None if nothing is new."""

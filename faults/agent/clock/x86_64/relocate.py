@@ -58,7 +58,9 @@ def decode(code: bytes, at: int) -> Instruction:
 
 def _decode(code: bytes, start: int) -> Instruction:
     """Decode one instruction in encoding order: prefixes, opcode, operands and immediate."""
-    cursor, is_16_bit, rex_prefix = start, False, 0
+    cursor = start
+    is_16_bit = False
+    rex_prefix = 0
     while code[cursor] in (0x66, 0xF2, 0xF3):  # operand-size and repeat prefixes
         is_16_bit |= code[cursor] == 0x66
         cursor += 1
@@ -141,7 +143,10 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
 
     Offsets are relative to the image. Raises RelocationError.
     """
-    old_offset, code, new_offsets, branch_targets = entry, b"", {}, []
+    old_offset = entry
+    code = b""
+    new_offsets = {}  # of the relocated instructions, by their old offsets
+    branch_targets = []
     while old_offset < entry + JUMP:
         instruction = decode(image, old_offset)
         new_offsets[old_offset] = new_offset = place + len(code)
@@ -164,7 +169,8 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
             encoded = jump(new_offset, target)
         if instruction.kind in ("branch", "jump"):
             branch_targets.append(target)
-        code, old_offset = code + encoded, old_offset + instruction.length
+        code += encoded
+        old_offset += instruction.length
     if any(entry < target < old_offset for target in branch_targets):
         raise RelocationError("the function branches into its own first bytes")
     code += jump(place + len(code), old_offset)

@@ -54,10 +54,15 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
     desired = DesiredPartitions(
         cuts.get("blocks") or (), cuts.get("cut") or (), port_cuts.get("blocks") or (), port_cut
     )
-    for blocks, cut in ((desired.blocks, desired.cut), (desired.port_blocks, port_cut)):
-        if any(not 0 <= i < len(blocks) for pair in cut for i in pair[:2]):
-            raise ValueError("a partition refers to a node group that is not in 'blocks'")
+    _require_known_blocks(desired.blocks, desired.cut)
+    _require_known_blocks(desired.port_blocks, port_cut)
     return desired
+
+
+def _require_known_blocks(blocks: Sequence[object], cut: Sequence[Sequence[Any]]) -> None:
+    """Raise ValueError unless each entry of ``cut`` starts with two indices of ``blocks``."""
+    if any(not 0 <= index < len(blocks) for entry in cut for index in entry[:2]):
+        raise ValueError("a partition refers to a node group that is not in 'blocks'")
 
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:

@@ -209,7 +209,8 @@ class DnsReconciler:
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``, after which the kernel ends the fault."""
-        self._now, self._lease_expiry = now, now + seconds
+        self._now = now
+        self._lease_expiry = now + seconds
         for name, table in self._tables.items():
             try:
                 table.renew(seconds)

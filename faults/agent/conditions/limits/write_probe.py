@@ -88,7 +88,8 @@ class WriteProbe:
         max_speed = None
         # After a timeout, the write that has not returned still gives an upper bound on the speed.
         timed_out = self._timer is None
-        if self._timed_bytes and not error and len(times) < 2 and timed_out:
+        is_still_writing = not error and len(times) < 2
+        if self._timed_bytes and is_still_writing and timed_out:
             size, since = (self._timed_bytes, times[0]) if times else (self._untimed_bytes, self._started_at)
             max_speed = _speed(size, since, now())
         self._done(

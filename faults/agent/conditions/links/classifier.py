@@ -32,11 +32,6 @@ BULK, WHOLE = 24224, 24225
 """NFQUEUE numbers: BULK copies only headers of GSO packets; WHOLE copies entire single packets."""
 _ALIVE = ("alive", 1)
 _NEEDS_WHOLE = ("whole", 6)
-_FAMILIES = (
-    # EtherType, address type and length, source and destination offsets, group map, class map.
-    (0x0800, nft.TYPE_IPV4, 4, 12, 16, ("group4", 2), ("class4", 3)),
-    (0x86DD, nft.TYPE_IPV6, 16, 8, 24, ("group6", 4), ("class6", 5)),
-)
 _CHAIN, _QUEUE_CHAIN = "shape", "queue"
 _LAST_GROUP = 0x7FFF_0000
 _LOOPBACK = 1
@@ -46,6 +41,24 @@ _SetRef = tuple[str, int]
 
 Sets = dict[str, dict[bytes, bytes]]
 """The elements of each set, by set name."""
+
+
+class _IpVersion(NamedTuple):
+    """An IP version's header layout, in bytes, and its two nftables maps."""
+
+    ether_type: int
+    address_type: int
+    address_size: int
+    source_offset: int
+    destination_offset: int
+    group_map: _SetRef
+    class_map: _SetRef
+
+
+_IP_VERSIONS = (
+    _IpVersion(0x0800, nft.TYPE_IPV4, 4, 12, 16, ("group4", 2), ("class4", 3)),
+    _IpVersion(0x86DD, nft.TYPE_IPV6, 16, 8, 24, ("group6", 4), ("class6", 5)),
+)
 
 
 class NetfilterHook(NamedTuple):
@@ -120,27 +133,29 @@ class Rules:
         group_count = max(layout.groups.values(), default=0) + 1
         if self._next_group + group_count > _LAST_GROUP:
             self._next_group = 1
-        first_group, self._next_group = self._next_group, self._next_group + group_count
+        first_group = self._next_group
+        self._next_group += group_count
         sets: Sets = {}
         if self._hook.queue:  # packets go to the delay engine
-            sets[_NEEDS_WHOLE[0]] = {_pack_u32(class_number): b"" for class_number in sorted(per_packet)}
+            set_name, _ = _NEEDS_WHOLE
+            sets[set_name] = {_pack_u32(class_number): b"" for class_number in sorted(per_packet)}
 
         def source_key(source: int | bytes) -> bytes:
             """Encode a link's source: a group index, or a packed address if there are no groups."""
             return _pack_u32(first_group + source) if isinstance(source, int) else source
 
-        # There is one pair of maps for each IP version. A map is given as (name, number).
-        for _, _, address_size, _, _, group_map, class_map in _FAMILIES:
+        for ip_version in _IP_VERSIONS:
+            (group_map_name, _), (class_map_name, _) = ip_version.group_map, ip_version.class_map
             if self._hook.grouped:
-                sets[group_map[0]] = {
+                sets[group_map_name] = {
                     address: _pack_u32(first_group + group_index)
                     for address, group_index in layout.groups.items()
-                    if len(address) == address_size
+                    if len(address) == ip_version.address_size
                 }
-            sets[class_map[0]] = {
+            sets[class_map_name] = {
                 source_key(source) + address: _pack_u32(class_number)
                 for (source, address), class_number in layout.classes.items()
-                if len(address) == address_size
+                if len(address) == ip_version.address_size
             }
         return sets
 
@@ -248,7 +263,7 @@ class Rules:
             commands.append(nft.rule(TABLE, _CHAIN, *accept_loopback, family=family))
         if hook.queue:  # the delay engine is used, rather than netem
             commands += self._queue_commands()
-        for ip_version in _FAMILIES:
+        for ip_version in _IP_VERSIONS:
             commands += self._classification_rules(*ip_version)
         return commands + self._lease_commands(now)
 
@@ -275,7 +290,8 @@ class Rules:
         )
         commands: list[bytes] = []
         if hook.grouped:
-            source_type, destination_register = (nft.TYPE_MARK, 4), source_register + 1
+            source_type, source_size = mark_type
+            destination_register = source_register + 1
             mark_source_group = (
                 nft.load_network(source_offset, address_size, source_register),
                 nft.lookup(*group_map, source_register, into=source_register),
@@ -287,11 +303,11 @@ class Rules:
             ]
             load_source = nft.load_mark(source_register)
         else:
-            source_type = (address_type, address_size)
+            source_type, source_size = address_type, address_size
             destination_register = source_register + address_size // 4  # a register holds 4 bytes
             load_source = nft.load_network(source_offset, address_size, source_register)
         # The type of a concatenation, as the nft program numbers it.
-        key_type = (source_type[0] << 6 | address_type, source_type[1] + address_size)
+        key_type = (source_type << 6 | address_type, source_size + address_size)
         # The delay engine (``hook.queue``) reads the class from the packet's mark, and HTB from its priority.
         assign_class = (
             load_source,
@@ -311,7 +327,9 @@ class Rules:
 
         These are the delay engine's NFQUEUE queues: WHOLE copies entire packets to it, and BULK only headers.
         """
-        family, native, register = self._hook.family, self._hook.queue == "native", nft.REG32_00
+        family = self._hook.family
+        native = self._hook.queue == "native"
+        register = nft.REG32_00
         return [
             nft.new_set(TABLE, *_NEEDS_WHOLE, (nft.TYPE_MARK, 4), family=family),
             nft.plain_chain(TABLE, _QUEUE_CHAIN, family=family),

@@ -74,8 +74,7 @@ class QdiscTrees:
                 hint = "left by an earlier run; `seatrial heal` removes it" if qdisc.handle == ROOT else ""
                 return (
                     f"interface {qdisc.link} already has a qdisc ({qdisc.kind} {qdisc.handle >> 16:x}:), "
-                    "which "
-                    "Seatrial does not replace" + (f" ({hint})" if hint else "")
+                    "which Seatrial does not replace" + (f" ({hint})" if hint else "")
                 )
         return None
 

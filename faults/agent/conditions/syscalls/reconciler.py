@@ -60,11 +60,15 @@ class SyscallReconciler:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
         # Both kinds of rule need a node that the agent started, not a discovered one.
+        is_local = not node.place.is_discovered
         if raw.get("call") == "log":
-            if node.place.is_discovered or not (node.spec.log and raw.get("text") and raw["do"] in _CRASHES):
+            is_valid = is_local and node.spec.log and raw.get("text") and raw["do"] in _CRASHES
+            if not is_valid:
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
-        elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.is_discovered:
-            raise ValueError(f"{name} was not started with system call interception")
+        else:
+            is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
+            if not is_intercepted:
+                raise ValueError(f"{name} was not started with system call interception")
         nth, delay_s, rule_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
         rule = _Rule(
             do=raw["do"],

@@ -124,15 +124,16 @@ class NodeTraffic:
             blocked_local_ports, blocked_peer_ports = (
                 numbers(self._nodes.ports_of(other.name), blocked or ()) for other in (node, peer)
             )
-            if any(
-                (blocked is None or source_port in blocked_local_ports or port in blocked_peer_ports)
-                and not (
-                    self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(peer, port)
-                )
-                for source, target, source_port, port in flows
-                if source in own_addresses and target in peer_addresses
-            ):
+            for source, target, source_port, port in flows:
+                if source not in own_addresses or target not in peer_addresses:
+                    continue
+                is_cut = blocked is None or source_port in blocked_local_ports or port in blocked_peer_ports
+                if not is_cut:
+                    continue
+                if self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(peer, port):
+                    continue
                 yield node.name, peer.name
+                break
 
 
 def _close_counters(counters: list[UdpCounters]) -> None:

@@ -65,12 +65,40 @@ class Table:
     def graph(self, since: float | None = None) -> dict[str, Any]:
         """Return the peer graph as a ``sockets`` reply. With ``since``, keep only edges with a later ACK.
 
+        For a connection to another host only the local endpoint is visible, and it is reported separately in
+        ``far``.
+        """
+        edges, half_open = self._local_edges()
+        max_idle_ms = None if since is None else (self.at - since) * 1000
+        remote_names = set(self.far.values())
+        remote_streams: list[list[Any]] = []
+        if remote_names:
+            remote_streams = [
+                [name, peer, port_key, stream_idle_ms, stream_bytes]
+                for name, peer, port_key, (stream_idle_ms, stream_bytes) in self._streams()
+                if peer in remote_names and (max_idle_ms is None or stream_idle_ms <= max_idle_ms)
+            ]
+        names = {node_index: node.name for node_index, node in self.nodes.items()}
+        return {
+            "at": self.at,
+            "edges": [
+                [names[node_a], names[node_b], idle_ms, byte_count]
+                for (node_a, node_b), (idle_ms, byte_count) in sorted(edges.items())
+                if max_idle_ms is None or idle_ms <= max_idle_ms
+            ],
+            "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
+            **({"far": sorted(remote_streams)} if self.far else {}),
+            "listening": self.listening,
+        }
+
+    def _local_edges(self) -> tuple[dict[tuple[int, int], tuple[int, int]], set[tuple[int, int]]]:
+        """Return (idle ms, bytes) by pair of node indices, and the pairs with a half-open connection.
+
         An edge's idle time is the minimum over its connections. A connection's idle time is the maximum of
         its two endpoints, because in a one-way partition one endpoint still receives retransmissions. Bytes
-        are summed over connections and directions. For a connection to another host only the local endpoint
-        is visible, and it is reported separately in ``far``.
+        are summed over connections and directions.
         """
-        edges: dict[tuple[int, int], list[int]] = {}  # pair of node indices → [idle ms, bytes]
+        edges: dict[tuple[int, int], tuple[int, int]] = {}
         half_open: set[tuple[int, int]] = set()
         nat_endpoints = self._nat_endpoints()
         for (local_id, port, remote_id, peer_port), (idle_ms, acked) in self.ends.items():
@@ -85,35 +113,16 @@ class Table:
             if peer_stats is None:
                 if node_b in self.nodes:
                     half_open.add((node_a, node_b) if node_a < node_b else (node_b, node_a))
-            else:
-                edge = edges.get((node_a, node_b))
-                idle_ms = max(idle_ms, peer_stats[0])
-                if edge is None:
-                    edges[node_a, node_b] = [idle_ms, acked + peer_stats[1]]
-                else:
-                    edge[0] = min(edge[0], idle_ms)
-                    edge[1] += acked + peer_stats[1]
-        max_idle_ms = None if since is None else (self.at - since) * 1000
-        remote_names = set(self.far.values())
-        remote_streams: list[list[Any]] = []
-        if remote_names:
-            remote_streams = [
-                [name, peer, port_key, stream_idle_ms, stream_bytes]
-                for name, peer, port_key, (stream_idle_ms, stream_bytes) in self._streams()
-                if peer in remote_names and (max_idle_ms is None or stream_idle_ms <= max_idle_ms)
-            ]
-        names = {node_index: node.name for node_index, node in self.nodes.items()}
-        return {
-            "at": self.at,
-            "edges": [
-                [names[node_a], names[node_b], *edge]
-                for (node_a, node_b), edge in sorted(edges.items())
-                if max_idle_ms is None or edge[0] <= max_idle_ms
-            ],
-            "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
-            **({"far": sorted(remote_streams)} if self.far else {}),
-            "listening": self.listening,
-        }
+                continue
+            peer_idle_ms, peer_acked = peer_stats
+            idle_ms = max(idle_ms, peer_idle_ms)
+            byte_count = acked + peer_acked
+            if edge := edges.get((node_a, node_b)):
+                edge_idle_ms, edge_bytes = edge
+                idle_ms = min(edge_idle_ms, idle_ms)
+                byte_count += edge_bytes
+            edges[node_a, node_b] = idle_ms, byte_count
+        return edges, half_open
 
     def fresh(self) -> dict[End, bool] | None:
         """Map each TCP endpoint to whether it has received an ACK within the last ``FRESH_MS``.

@@ -202,12 +202,12 @@ def _parse_endpoints(
     ``ends`` gets its connections to other nodes, ``listening`` its listening ports, and ``unmatched`` its
     connections to unknown addresses. ``ambiguous`` overrides ``address_ids`` for some (address, port).
     """
-    unpack_header, unpack_socket, address_id_of = (
-        _MESSAGE_HEADER.unpack_from,
-        _SOCKET.unpack_from,
-        address_ids.get,
-    )
-    offset, info_offset = 0, 0
+    # Look the methods up once, because the loop runs for every socket.
+    unpack_header = _MESSAGE_HEADER.unpack_from
+    unpack_socket = _SOCKET.unpack_from
+    address_id_of = address_ids.get
+    offset = 0
+    info_offset = 0  # of tcp_info within the last message that was searched for it; 0 if it had none
     while offset < length:
         size, kind = unpack_header(buffer, offset)
         if kind == _DONE:
@@ -242,7 +242,7 @@ def _parse_endpoints(
                         UnmatchedEndpoint(node_index, port, peer_port, last_ms, acked, received, target)
                     )
         # Messages are aligned to 4 bytes.
-        offset += size + 3 & ~3
+        offset += (size + 3) & ~3
     return False
 
 
@@ -269,7 +269,7 @@ def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listenin
             )
             socket_rows.append(Row(source, port, target, peer_port, inode, (idle_ms, acked), received))
         # Messages are aligned to 4 bytes.
-        offset += size + 3 & ~3
+        offset += (size + 3) & ~3
     return False
 
 

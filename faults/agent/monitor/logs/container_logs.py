@@ -98,8 +98,9 @@ def resolve_symlinks(path: str) -> str:
     match = _ROOT.fullmatch(path)
     if match is None:
         return path
-    # ``pending_names`` is a stack of the path components that remain to be resolved.
-    root, pending_names, resolved = match[1], match[2].split("/")[::-1], ""
+    root, path_in_root = match[1], match[2]
+    pending_names = path_in_root.split("/")[::-1]  # a stack of the components that remain to be resolved
+    resolved = ""
     symlink_count = 0
     while pending_names:
         name = pending_names.pop()

@@ -235,4 +235,5 @@ def _extend_partial(partial: _PartialLine, text: bytes, written: Interval) -> It
     line_written = partial.add(text, written)
     if len(partial.text) > MAX_LINE:
         yield Block(partial.text + _CUT, line_written, partial.matched, cut=True)
-        partial.text, partial.unsearched = _CUT + partial.text[-_OVERLAP:], written
+        partial.text = _CUT + partial.text[-_OVERLAP:]
+        partial.unsearched = written

@@ -181,14 +181,16 @@ class NodeLog:
         """Record a file's new size, after handling any truncation since the last poll."""
         previous_status, file.status = file.status, os.fstat(file.fd)
         # A file is settled if it has not changed since the previous poll.
-        was_settled, file.settled = file.settled, _version(previous_status) == _version(file.status)
+        was_settled = file.settled
+        file.settled = _version(previous_status) == _version(file.status)
         if file.settled:
             return
         written = Interval(self._polled_at, self._clock())
         # The file was truncated if it has shrunk, or no longer has the bytes that were read from it.
         truncated = file.status.st_size < file.size or not file.continues(file)
         # An empty file that was modified has been written and emptied, unless a truncation is just ending.
-        self._recover(file, written, truncated=truncated or (was_settled and file.status.st_size == 0))
+        was_emptied = was_settled and file.status.st_size == 0
+        self._recover(file, written, truncated=truncated or was_emptied)
         file.mark(written)
 
     def _recover(self, file: _File, written: Interval, *, truncated: bool) -> None:

@@ -30,8 +30,8 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
     paths = container_logs.files(path)
     sizes = [container_logs.size_of(file_path) for file_path in paths]
     start = start if start <= sum(sizes) else 0
-    # Offsets count through all the files, as if they were concatenated.
-    slice_end, file_end = monotonic() + SLICE_S, 0
+    slice_end = monotonic() + SLICE_S
+    file_end = 0  # offsets count through all the files, as if they were concatenated
     for file_path, size in zip(paths, sizes):
         file_start, file_end = file_end, file_end + size
         if file_end <= start:  # this file has already been searched

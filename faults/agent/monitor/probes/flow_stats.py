@@ -108,12 +108,13 @@ def _throughput(train: list[tuple[float, int]]) -> int | None:
     """
     if not train:
         return None
-    first_at, last_at = train[0][0], train[-1][0]
+    (first_at, _), (last_at, _) = train[0], train[-1]
     burst_end = first_at + _SKIPPED * (last_at - first_at)
     counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= burst_end]
     if len(counted) < 5:
         return None
-    duration_s = counted[-1][0] - counted[0][0]
+    (counted_from, _), (counted_until, _) = counted[0], counted[-1]
+    duration_s = counted_until - counted_from
     if duration_s <= 0:
         return None
     # The first packet only marks the start of the duration, so its bytes do not count.

@@ -126,7 +126,17 @@ class Heartbeats:
         ]
         for pair in watched:
             pair.route = (routes or {}).get((pair.a, pair.b))
-        needed = self._local_endpoints(watched)
+        self._replace_endpoints(watched)
+        self._pairs = watched
+        self.expect_silence(self._cut)
+        self._period = 1 / hz
+        self.is_slow = False
+        self._restart_timer()
+        return len(node_pairs) + len(port_pairs)
+
+    def _replace_endpoints(self, pairs: list[Pair]) -> None:
+        """Open the sockets that ``pairs`` need, and close all others. Nothing changes if one cannot open."""
+        needed = self._local_endpoints(pairs)
         opened: dict[_Key, _Endpoint] = {}
         try:
             for key in needed - self._endpoints.keys():
@@ -139,11 +149,6 @@ class Heartbeats:
         self._endpoints.update(opened)
         for key in self._endpoints.keys() - needed:
             self._endpoints.pop(key).sock.close()
-        self._pairs = watched
-        self.expect_silence(self._cut)
-        self._period, self.is_slow = 1 / hz, False
-        self._restart_timer()
-        return len(node_pairs) + len(port_pairs)
 
     def expect_silence(self, cut: Iterable[Iterable[Any]]) -> None:
         """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
@@ -158,7 +163,8 @@ class Heartbeats:
         Heartbeats between hosts never slow down, because their receivers rely on the rate.
         """
         has_remote_nodes = bool(self._nodes.remote)
-        was_slow, self.is_slow = self.is_slow, slow and not has_remote_nodes
+        was_slow = self.is_slow
+        self.is_slow = slow and not has_remote_nodes
         if was_slow and not self.is_slow:
             self._restart_timer()
 
@@ -186,7 +192,8 @@ class Heartbeats:
 
         The other end of a port probe is the heartbeat port, or on a route any other open port.
         """
-        sender, receiver = self._nodes.get(pair.a), self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
+        sender = self._nodes.get(pair.a)
+        receiver = self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
         probe, route = pair.port_probe, pair.route  # a route leads through a firewall
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []

@@ -95,14 +95,12 @@ class Receiver:
         self._vectors = (_Iovec * _BATCH)()
         self._messages = (_Message * _BATCH)()
         for index in range(_BATCH):
-            self._vectors[index].base, self._vectors[index].length = (
-                ctypes.addressof(self._bytes) + SIZE * index,
-                SIZE,
-            )
-            self._messages[index].header.vector = ctypes.addressof(self._vectors) + index * ctypes.sizeof(
-                _Iovec
-            )
-            self._messages[index].header.vector_length = 1
+            vector = self._vectors[index]
+            vector.base = ctypes.addressof(self._bytes) + SIZE * index
+            vector.length = SIZE
+            header = self._messages[index].header
+            header.vector = ctypes.addressof(self._vectors) + index * ctypes.sizeof(_Iovec)
+            header.vector_length = 1
 
     def receive(self, fd: int) -> list[int]:
         """Return all integers queued at ``fd``. A datagram of another size yields an arbitrary value."""

@@ -120,7 +120,8 @@ def open_raw_socket(
 
 def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> None:
     """Attach a BPF filter that accepts only probes. Raw IPv4 sockets also see the IP header."""
-    offset, (prefix_word,) = _HEADER_BYTES[protocol], struct.unpack(">I", prefix)
+    offset = _HEADER_BYTES[protocol]
+    (prefix_word,) = struct.unpack(">I", prefix)
     load = [(0x20, 0, 0, offset)]  # ld [offset]
     if sock.family == socket.AF_INET:
         load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + offset]

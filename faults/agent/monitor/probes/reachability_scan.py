@@ -209,7 +209,8 @@ class ReachabilityScanner:
     def _wait_for_arrivals(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
         """Receive until the scan is complete or times out. Stalls extend the deadline."""
         # Poll with exponential backoff, from 2 ms to 50 ms.
-        deadline, pause_s = monotonic() + wait_s, 0.002
+        pause_s = 0.002
+        deadline = monotonic() + wait_s
         self._drain(group, arrivals)
         while not arrivals.complete() and (now := monotonic()) < deadline:
             wake_at = min(now + pause_s, deadline)
@@ -265,7 +266,8 @@ class ReachabilityScanner:
             arrivals.add(receiver_index, receive(group.fds[receiver_index]))
         for name, data in self._route_sockets.receive():
             if len(data) == _ROUTED.size:
-                (sender, receiver), receiver_index = _ROUTED.unpack(data), group.names.index(name)
+                sender, receiver = _ROUTED.unpack(data)
+                receiver_index = group.names.index(name)
                 if receiver == arrivals.number(receiver_index):  # it belongs to this scan and this node
                     arrivals.add(receiver_index, [sender])
 

@@ -126,7 +126,8 @@ class Run(Exchange):
             for _, write_fd in pipes:
                 os.close(write_fd)
         self._commands.running.add(self)
-        self._pipes = {pipes[0][0]: self._stdout, pipes[1][0]: self._stderr}
+        (stdout_fd, _), (stderr_fd, _) = pipes
+        self._pipes = {stdout_fd: self._stdout, stderr_fd: self._stderr}
         for fd in self._pipes:
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)

@@ -60,7 +60,8 @@ class _GrpcConnection(Connection):
             self.fail(str(error))
             return
         # ``exchange.done`` is None once the call has timed out or been cancelled.
-        if exchange is not None and exchange.done is None and session.outcome is None and self.is_streaming:
+        is_abandoned = exchange is not None and exchange.done is None
+        if is_abandoned and session.outcome is None and self.is_streaming:
             session.cancel(Outcome())  # an abandoned stream may never end
         self._unsent += session.output()
         if exchange is not None and session.outcome is not None:

@@ -125,7 +125,8 @@ class GrpcSession:
 
         Raises MalformedResponse, for example if the server's first frame is not SETTINGS.
         """
-        data, offset = self._partial_frame + received, 0
+        data = self._partial_frame + received
+        offset = 0
         while len(data) - offset >= _FRAME_HEADER_BYTES:
             size_and_type, flags, stream = struct.unpack_from(">IBI", data, offset)
             size, kind = size_and_type >> 8, size_and_type & 255
@@ -160,7 +161,8 @@ class GrpcSession:
         elif is_current and kind == WINDOW_UPDATE:
             self._stream_window += struct.unpack(">I", payload)[0]
         elif is_current and kind == RST_STREAM:
-            self._unsent, self.outcome = b"", Outcome(503, why="UNAVAILABLE: the server reset the stream")
+            self._unsent = b""
+            self.outcome = Outcome(503, why="UNAVAILABLE: the server reset the stream")
 
     def _replenish_window(self, size: int) -> None:
         """Count received data, and extend the connection's receive window once half of it is used."""
@@ -174,7 +176,8 @@ class GrpcSession:
         if kind == SETTINGS and not flags & ACK:
             window = dict(struct.iter_unpack(">HI", payload)).get(_INITIAL_WINDOW_SIZE, self._initial_window)
             self._stream_window += window - self._initial_window
-            self._initial_window, self.is_established = window, True
+            self._initial_window = window
+            self.is_established = True
             self._output += frame(SETTINGS, ACK, 0)
             # A query without a request message only tests the connection, and ends here.
             if self._query is not None and not self._query.data:
@@ -185,7 +188,9 @@ class GrpcSession:
             self._window += struct.unpack(">I", payload)[0]
         elif kind == GOAWAY:
             # GOAWAY names the last stream that the server may process.
-            self.is_closing, self.is_refused = True, struct.unpack_from(">I", payload)[0] < self._stream
+            (last_stream,) = struct.unpack_from(">I", payload)
+            self.is_closing = True
+            self.is_refused = last_stream < self._stream
 
     def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:
         """Collect a header block. Once it is complete, decode it, and finish the call if it ends the call."""

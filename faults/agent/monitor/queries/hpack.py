@@ -66,7 +66,8 @@ def encode(headers: Iterable[Header]) -> bytes:
 def _encode_string(text: str) -> bytes:
     """Encode a string without Huffman coding, after its length as an integer with a 7-bit prefix."""
     # From 127 on, the remainder follows in groups of 7 bits. A set top bit means that another group follows.
-    length_bytes, remainder = [min(len(text), 127)], len(text) - 127
+    length_bytes = [min(len(text), 127)]
+    remainder = len(text) - 127
     while remainder >= 128:
         length_bytes.append(remainder & 127 | 128)
         remainder >>= 7

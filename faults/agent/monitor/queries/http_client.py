@@ -47,7 +47,8 @@ class Connection:
         """Send a request. The connection must be idle."""
         self.current = exchange
         max_body_bytes = exchange.question.most or MAX_BODY
-        self._unsent, self._response = exchange.question.data, Response(max_body_bytes)
+        self._unsent = exchange.question.data
+        self._response = Response(max_body_bytes)
         if self.sock is None:
             self._connect(node)
         else:

@@ -265,13 +265,13 @@ def read_request(
         from faults.agent.monitor.queries.tls import read_tls
 
         tls = read_tls(described["tls"], protocol)
-    server_name = (tls.server_name if tls else "") or host
     header_fields = {
-        "Host": f"[{server_name}]:{port}" if ":" in server_name else f"{server_name}:{port}",
+        "Host": _authority(host, port, tls),
         "Accept": "*/*",
+        "Accept-Encoding": "identity",  # compression is not supported
     }
-    header_fields["Accept-Encoding"] = "identity"  # compression is not supported
-    body, has_body = b"", "post" in described or described.get("body") is not None
+    body = b""
+    has_body = "post" in described or described.get("body") is not None
     if "post" in described:
         body = json.dumps(described["post"]).encode()
         header_fields["Content-Type"] = "application/json"
@@ -279,12 +279,27 @@ def read_request(
         body = str(described["body"]).encode()
     if has_body:
         header_fields["Content-Length"] = str(len(body))
-    custom_headers = described.get("headers") or {}
+    header_text = _format_headers(node, header_fields, described.get("headers") or {})
+    method = str(described.get("method") or ("POST" if has_body else "GET"))
+    if not method.isascii() or not method.isalpha():
+        raise Refused(f"node {node}: {method!r} is not an HTTP method")
+    data = f"{method} {path} HTTP/1.1\r\n{header_text}\r\n".encode() + body
+    return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
+
+
+def _authority(host: str, port: int, tls: TlsClient | None) -> str:
+    """Return ``HOST:PORT`` for a request's headers. A TLS server name replaces the address."""
+    server_name = (tls.server_name if tls else "") or host
+    return f"[{server_name}]:{port}" if ":" in server_name else f"{server_name}:{port}"
+
+
+def _format_headers(node: str, default_headers: Mapping[str, str], custom_headers: Any) -> str:
+    """Return the header lines, in which custom headers replace defaults of the same name. Raises Refused."""
     if not isinstance(custom_headers, Mapping):
         raise Refused(f"node {node}: 'headers' must map names to strings")
     custom_names = {str(header).lower() for header in custom_headers}
     header_fields = {
-        header: value for header, value in header_fields.items() if header.lower() not in custom_names
+        header: value for header, value in default_headers.items() if header.lower() not in custom_names
     } | {str(header): str(value) for header, value in custom_headers.items()}
     header_text = "".join(f"{header}: {value}\r\n" for header, value in header_fields.items())
     # Any extra line break would come from inside a name or value, and would inject a header.
@@ -294,31 +309,25 @@ def read_request(
         or header_text.count("\r") != len(header_fields)
     ):
         raise Refused(f"node {node}: each header must be a single line of plain text")
-    method = str(described.get("method") or ("POST" if has_body else "GET"))
-    if not method.isascii() or not method.isalpha():
-        raise Refused(f"node {node}: {method!r} is not an HTTP method")
-    data = f"{method} {path} HTTP/1.1\r\n{header_text}\r\n".encode() + body
-    return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
+    return header_text
 
 
 def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
     """Parse ``{"grpc", "message", "stream", "messages"}`` and an HTTP destination. Raises Refused."""
     path = f"/{described['grpc']}"
     http = read_request(node, {**described, "path": path}, most=None, protocol="h2")
-    server_name = (http.tls.server_name if http.tls else "") or http.host
     metadata = {str(header).lower(): str(value) for header, value in (described.get("headers") or {}).items()}
     headers = {
         ":method": "POST",
         ":scheme": "https" if http.tls else "http",
         ":path": path,
-        ":authority": metadata.pop(
-            "host", f"[{server_name}]:{http.port}" if ":" in server_name else f"{server_name}:{http.port}"
-        ),
+        ":authority": metadata.pop("host", _authority(http.host, http.port, http.tls)),
         **metadata,
         "content-type": "application/grpc",
         "te": "trailers",
     }
-    data, is_stream = b"", bool(described.get("stream"))
+    is_stream = bool(described.get("stream"))
+    data = b""
     if described.get("message") is not None:
         try:
             message = b64decode(described["message"], validate=True)
