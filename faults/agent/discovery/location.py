@@ -263,21 +263,21 @@ class NodeLocation:
         self.namespace, self.inode = _NO_NAMESPACE, 0
 
     def members(
-        self, foreign: ExcludedProcesses, everybody: Callable[[], Mapping[int, Member]]
+        self, excluded: ExcludedProcesses, process_table: Callable[[], Mapping[int, Member]]
     ) -> list[Member]:
         """List the processes of a node that its namespace does not identify.
 
         They are the members of its cgroup if it has one. Otherwise they are its main process and all known
-        descendants, taken from the process table ``everybody``.
+        descendants, taken from ``process_table``.
         """
         if self.contained:  # a container or pod; ``group`` is its cgroup
-            container_members = inside_of(self.what.way, self.group, foreign).members if self.group else []
+            container_members = inside_of(self.what.way, self.group, excluded).members if self.group else []
             if self.what.way == POD:
                 self.containers.record(container_members)
             return container_members
         if self.group is not None:
-            return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
-        return self._track_descendants(everybody())
+            return [member for pid in pids_in(self.group) if (member := read(pid, excluded))]
+        return self._track_descendants(process_table())
 
     def _track_descendants(self, processes: Mapping[int, Member]) -> list[Member]:
         """Update the node's known processes from the process table, and return them."""

@@ -367,12 +367,14 @@ class Nft(Netlink):
             data = data[2 + size :]
         return ""
 
-    def rules(self, of: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
-        """Dump the rules of the table ``of`` as raw bytes, for comparison with an earlier dump."""
+    def rules(self, table: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
+        """Dump the rules of a table as raw bytes, for comparison with an earlier dump."""
         # Each reply starts with a 4-byte netfilter header, which is left out.
-        body = _nfgenmsg(family) + attr(1, text(of))
+        body = _nfgenmsg(family) + attr(1, text(table))
         return [
-            reply[4:] for reply in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _table_of_rule(reply) == of
+            reply[4:]
+            for reply in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body)
+            if _table_of_rule(reply) == table
         ]
 
     def dump_set(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:

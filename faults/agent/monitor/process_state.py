@@ -66,16 +66,16 @@ class ProcessSummary(NamedTuple):
 _NO_PROCESSES = ProcessSummary(NONE, None)
 
 
-def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, ProcessSummary]:
+def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[str, ProcessSummary]:
     """Return the current process summary of each node.
 
-    ``home`` is the inode of the monitor process's own namespace, which never identifies a node.
+    ``own_inode`` is the inode of the monitor process's own namespace, which never identifies a node.
     """
     nodes = list(nodes)
     inodes = {node.name: node.identity[1] for node in nodes}  # of their network namespaces
     shared_inodes = {
         namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
-    } | {home}
+    } | {own_inode}
     # A node with a private namespace and no cgroup owns every process in that namespace.
     summaries = {
         node.identity[1]: _NO_PROCESSES

@@ -174,17 +174,16 @@ class RoundObserver:
             targets[key].next_height_query = height_query
         return [key for key in of if key not in queries]
 
-    def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
-        """Replace fields of the sampled queries; ``of`` maps a query's key to its new fields.
+    def amend(self, fields_by_key: Mapping[str, Mapping[str, Any]]) -> None:
+        """Replace fields of the sampled queries.
 
         Raises Refused for an invalid query, in which case nothing changes.
         """
-        changes_by_key = of
         # Validate all changes before applying any. A target's ``entry`` is the definition of its query.
         amended = [
-            (target, target.entry.amended(changes_by_key[target.key]))
+            (target, target.entry.amended(fields_by_key[target.key]))
             for target in self._targets
-            if target.key in changes_by_key
+            if target.key in fields_by_key
         ]
         for target, new_definition in amended:
             # A query that could not be sent so far becomes due now, instead of after its own interval.

@@ -184,16 +184,16 @@ class Pool:
         self,
         loop: MonitorLoop,
         nodes: WatchedNodes,
-        place: HttpQuery,
-        most: int,
-        answered: ResponseCallback,
+        endpoint: HttpQuery,
+        max_connections: int,
+        on_response: ResponseCallback,
         failed: FailureCallback,
     ) -> None:
-        """Create a pool of at most ``most`` connections to the endpoint of the query ``place``."""
+        """Create a pool of connections to the node, host and port of the query ``endpoint``."""
         self.loop, self._nodes = loop, nodes
-        self._endpoint = place
-        self._max_connections = most
-        self.on_response, self._failed = answered, failed
+        self._endpoint = endpoint
+        self._max_connections = max_connections
+        self.on_response, self._failed = on_response, failed
         self.header_cache: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""
         self._connections: list[Connection] = []

@@ -258,23 +258,27 @@ class Workload:
         self._settled_callbacks.append(on_settled)
 
     def read_back(
-        self, of: Ranges, within: float, asked: Sequence[Mapping[str, Any]], done: Callable[[Any], None]
+        self,
+        written_keys: Ranges,
+        within: float,
+        lookup_specs: Sequence[Mapping[str, Any]],
+        done: Callable[[Any], None],
     ) -> None:
-        """Read back the written keys ``of`` (stream → numbers), and call ``done`` with each node's result.
+        """Read back ``written_keys`` (stream → numbers), and call ``done`` with each node's result.
 
-        Missing keys may take ``within`` seconds to appear. ``asked`` holds the settings of one key lookup per
-        node. If it is empty, the chain readers read the keys from blocks instead. Raises Refused.
+        Missing keys may take ``within`` seconds to appear. ``lookup_specs`` has one key lookup per node. If
+        it is empty, the chain readers read the keys from blocks instead. Raises Refused.
         """
         if self._poll_read_back is not None:
             raise Refused(f"the read-back of workload {self.name} is already running")
-        if len({str(spec["node"]) for spec in asked}) < len(asked):
+        if len({str(spec["node"]) for spec in lookup_specs}) < len(lookup_specs):
             raise Refused("the read-back lists a node twice for the same keys")
         results: dict[str, bool | str] = {}
         deadline = monotonic() + within
-        reads_blocks = not asked
+        reads_blocks = not lookup_specs
         if reads_blocks:
             for chain_reader in self._chain_readers:
-                chain_reader.audit(of, within)
+                chain_reader.audit(written_keys, within)
 
         def collect_results() -> None:
             """Collect finished block audits, and call ``done`` once every node has a result."""
@@ -283,13 +287,13 @@ class Workload:
                     result = None if chain_reader.node in results else chain_reader.result()
                     if result is not None:
                         results[chain_reader.node] = result
-            if len(results) == len(asked or self._chain_readers):
+            if len(results) == len(lookup_specs or self._chain_readers):
                 self._poll_read_back = None
                 self.report()
                 done({"nodes": results})
 
         read_backs = []
-        for spec in asked:
+        for spec in lookup_specs:
             node = str(spec["node"])
             found_keys = FoundKeys(node)
 
@@ -299,7 +303,7 @@ class Workload:
             read_back = KeyReadBack(
                 self._loop,
                 self._prefix,
-                of,
+                written_keys,
                 found_keys,
                 until=deadline,
                 timeout=self._timeout,

@@ -74,9 +74,9 @@ class Stream:
             due = self.first + number * self._interval_s
         return due if number < self.end else inf
 
-    def done(self, asked: Key, at: float, outcome: Outcome) -> None:
-        """Record the outcome of the request ``asked`` (stream, number), which finished at the time ``at``."""
-        _, number = asked
+    def done(self, request_key: Key, at: float, outcome: Outcome) -> None:
+        """Record the outcome of a request (stream, number), which finished at the time ``at``."""
+        _, number = request_key
         self._settled += 1
         if outcome is DONE:
             self._acked.append((number, at))

@@ -77,15 +77,15 @@ class HttpTransport:
     """The HTTP transport."""
 
     def __init__(
-        self, means: TransportFactory, described: Mapping[str, Any], done: Done, finding: bool
+        self, factory: TransportFactory, described: Mapping[str, Any], done: Done, finding: bool
     ) -> None:
         """Build the request template and the connection pool from the settings ``described``.
 
-        ``means`` supplies the shared resources, and ``finding`` means that the requests are lookups.
+        ``finding`` means that the requests are lookups.
         """
         node = str(described["node"])
-        template = Template(node, described, len(key_text(means.prefix, (0, 0))), means.words)
-        classify, fill = ResponseClassifier(described, finding).judge, means.fill
+        template = Template(node, described, len(key_text(factory.prefix, (0, 0))), factory.words)
+        classify, fill = ResponseClassifier(described, finding).judge, factory.fill
 
         def on_response(key: Key, at: float, status: int, body: bytes) -> None:
             done(key, at, classify(status, body, partial(fill, key)))
@@ -93,7 +93,9 @@ class HttpTransport:
         def on_failure(key: Key, was_sent: bool, reason: str) -> None:
             done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
 
-        self._pool = Pool(means.loop, means.nodes, template.question, means.most, on_response, on_failure)
+        self._pool = Pool(
+            factory.loop, factory.nodes, template.question, factory.most, on_response, on_failure
+        )
         self._request, self._ask = template.request, self._pool.ask
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
 

@@ -102,13 +102,13 @@ class Rules:
             return f"the nftables table {TABLE} does not belong to this run; `seatrial heal` removes it"
         return None
 
-    def commit(self, layout: Layout, whole: frozenset[int], now: float) -> None:
+    def commit(self, layout: Layout, per_packet: frozenset[int], now: float) -> None:
         """Replace the classification in one transaction, reinstalling the table if it was modified.
 
-        ``whole`` lists the classes for which the engine needs entire packets; ``now`` is monotonic time in
+        The engine needs entire packets for the classes in ``per_packet``. ``now`` is monotonic time in
         seconds. Raises OSError, in which case nothing has changed.
         """
-        sets = self._set_elements(layout, whole)
+        sets = self._set_elements(layout, per_packet)
         reinstall = self._sets is None or self._find_damage(now) is not None
         commands = self._install_commands(now) if reinstall else []
         for name, content in sets.items():

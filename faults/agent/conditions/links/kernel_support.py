@@ -138,7 +138,7 @@ def _probe_nfqueue(kind: str) -> None:
     """Try a queue rule of this kind, an NFQUEUE queue and raw sockets. Raises OSError."""
     rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, priority=1, queue=kind, grouped=True))
     try:
-        rules.commit(Layout(groups={}, classes={}), whole=frozenset(), now=0.0)
+        rules.commit(Layout(groups={}, classes={}), per_packet=frozenset(), now=0.0)
         Queue(BULK).close()
         Sender().close()
     finally:

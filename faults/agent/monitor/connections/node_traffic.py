@@ -38,16 +38,16 @@ class NodeTraffic:
         self._tables_created = 0
         nodes.on_change(self._release_nodes)
 
-    def check(self, key: str, of: Mapping[str, Any], *, each: bool) -> Task[dict[str, Any]]:
-        """Find the senders that have traffic on the links ``of``. Raises Refused.
+    def check(self, key: str, partition: Mapping[str, Any], *, each: bool) -> Task[dict[str, Any]]:
+        """Find the senders that have traffic on the links that ``partition`` cuts. Raises Refused.
 
         Without ``each``, one sender is enough.
 
-        ``of`` has ``blocks`` of node names and ``cut``, the pairs of block indexes. ``key`` identifies the
-        packet counters that successive calls share.
+        ``partition`` has ``blocks`` of node names and ``cut``, the pairs of block indexes. ``key`` identifies
+        the packet counters that successive calls share.
         """
-        pairs = crossing(of["blocks"], [cut[:2] for cut in of["cut"]])
-        ports = ports_between(of["blocks"], of["cut"])
+        pairs = crossing(partition["blocks"], [cut[:2] for cut in partition["cut"]])
+        ports = ports_between(partition["blocks"], partition["cut"])
         counters = self._counters.setdefault(key, {})
         table = yield from self._sockets.table(
             {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()

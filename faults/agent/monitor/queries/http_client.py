@@ -203,7 +203,7 @@ class Connection:
         self._fetcher.nodes.probe_connections.discard((node_name, self._port))
         self._fetcher.forget(self)
 
-    def has_abandoned_request(self, asked: HttpQuery) -> bool:
+    def has_abandoned_request(self, query: HttpQuery) -> bool:
         """Return whether an identical, abandoned request is in flight with nothing queued behind it.
 
         A request is abandoned once it has timed out or been cancelled, which sets its ``done`` to None.
@@ -214,7 +214,7 @@ class Connection:
             and current.done is None
             and (self.next is None or self.next.done is None)
             and self._connected
-            and current.question == asked
+            and current.question == query
         )
 
     @property

@@ -32,28 +32,28 @@ class QueryRouter:
         self._http = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
 
-    def ask(self, asked: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
+    def ask(self, query: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         """Start a query. ``done`` receives the outcome, possibly before this returns.
 
         A command is killed after ``timeout`` seconds. Otherwise the caller enforces the timeout with
         ``Exchange.expire``.
         """
-        if isinstance(asked, NodeCommand):
-            return self._commands.ask(asked, timeout, done)
-        if isinstance(asked, RunnerCall):
+        if isinstance(query, NodeCommand):
+            return self._commands.ask(query, timeout, done)
+        if isinstance(query, RunnerCall):
             if self._calls is None:
                 raise Refused("only observers can use gRPC")
-            return self._calls.ask(asked, timeout, done)
-        if isinstance(asked, PendingQuery):
-            exchange = Exchange(asked, done)
-            exchange.settle(QueryResult(monotonic(), why=asked.why))
+            return self._calls.ask(query, timeout, done)
+        if isinstance(query, PendingQuery):
+            exchange = Exchange(query, done)
+            exchange.settle(QueryResult(monotonic(), why=query.why))
             return exchange
-        if isinstance(asked, GrpcQuery):
+        if isinstance(query, GrpcQuery):
             from faults.agent.monitor.queries.grpc_client import GrpcClient
 
             self._grpc = self._grpc or GrpcClient(self._loop, self._nodes)
-            return self._grpc.ask(asked, done)
-        return self._http.ask(asked, done)
+            return self._grpc.ask(query, done)
+        return self._http.ask(query, done)
 
     def fetch(
         self, entries: Mapping[str, Entry], timeout: float, done: Callable[[dict[str, QueryResult]], None]
