@@ -72,11 +72,11 @@ def _parameter_value(name: str, facts: Mapping[str, Any]) -> Any:
 
 def _parameter_text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
     """Format the fact that a reference names: in hex after ``0x``, URL-encoded in a path."""
-    # match[1] is the optional ``0x`` prefix, and match[2] the name in ``$fact.NAME``.
-    name, value = match[2], _parameter_value(match[2], facts)
-    if match[1] and type(value) is int:
+    hex_prefix, name = match[1] or "", match[2]
+    value = _parameter_value(name, facts)
+    if hex_prefix and type(value) is int:
         return hex(value)
-    text = (match[1] or "") + (value if isinstance(value, str) else json.dumps(value))
+    text = hex_prefix + (value if isinstance(value, str) else json.dumps(value))
     if field == "command" and not _ARGUMENT.fullmatch(text):
         raise _Unusable(f"its parameter '{name}' is not a plain word, as a command requires")
     return quote(text, safe="") if field == "path" else text

@@ -73,13 +73,8 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
         except InvalidValue as error:
             extracted.why = extracted.why or f"{name} {error}"
     # Explain a response that gave nothing at all: no fact, error, clock time or start of an age.
-    if (
-        facts
-        and not extracted.facts
-        and not extracted.why
-        and extracted.wall_s is None
-        and not extracted.since
-    ):
+    gave_something = extracted.facts or extracted.why or extracted.wall_s is not None or extracted.since
+    if facts and not gave_something:
         extracted.why = _no_facts_message(document, facts)
     return Reading(extracted.facts, extracted.points, extracted.wall_s, extracted.since, extracted.why)
 

@@ -77,17 +77,14 @@ class Observer:
     def reading(self, body: str, asked: int | None = None, before: Reading | None = None) -> Reading:
         """Parse a response into a reading of bounded size, omitting facts with invalid values.
 
-        ``asked`` is the queried height. If the facts and points equal those of ``before``, its objects are
-        reused. Raises only InvalidResponse, whatever the node sends.
+        ``asked`` is the queried height. If the facts and points equal those of the previous reading
+        (``before``), its objects are reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
             parse_at_height = None if asked is None else self.read_at
             parsed = self.read(body) if parse_at_height is None else parse_at_height(body, asked or 0)
-            # ``before`` is the previous reading, and ``why`` a reading's explanation of missing facts.
-            if before is None or (parsed.facts, parsed.points, parsed.why) != (
-                before.facts,
-                before.points,
-                before.why,
+            if before is None or (
+                parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):
                 return _bounded_reading(parsed)
             # Nothing changed, so only the node's clock, the starts of ages and the error are updated.

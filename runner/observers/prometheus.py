@@ -60,18 +60,20 @@ def _unquoted(text: str) -> str:
 
 def _parse_series(name: str | None, braces: str | None) -> tuple[str, Labels] | None:
     """Parse a series, whose name is before its braces or inside them. Return None if it is malformed."""
-    text, labels, position = braces or "", {}, 0
+    text = braces or ""
+    labels = {}
+    position = 0
     while position < len(text.rstrip()):
         match = _LABEL.match(text, position)
-        # match[1] is a label name, and match[2] its value. A quoted item without a value is the metric name.
         if match is None:
             return None
-        if match[2] is None and (name or match[1][0] != '"'):  # a second name, or a label without a value
+        label, value = match[1], match[2]
+        if value is not None:
+            labels[_unquoted(label)] = _unquoted(value)
+        elif not name and label.startswith('"'):  # a quoted item without a value is the metric name
+            name = _unquoted(label)
+        else:  # a second name, or a label without a value
             return None
-        if match[2] is None:
-            name = _unquoted(match[1])
-        else:
-            labels[_unquoted(match[1])] = _unquoted(match[2])
         position = match.end()
     name = name or labels.pop("__name__", None)
     return (name, labels) if name else None

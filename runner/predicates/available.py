@@ -13,7 +13,7 @@ from runner.predicates.node_predicate import FactField
 from runner.predicates.predicate import Predicate
 from runner.predicates.progress import Rise, rise
 from runner.predicates.quorum_period import QuorumPeriod
-from runner.predicates.serves import BUSY, SILENT_S
+from runner.predicates.serves import BUSY, SILENT_S, evaluation_time
 from runner.predicates.share import names
 from runner.predicates.time_series import Series
 from runner.predicates.view import View
@@ -21,7 +21,7 @@ from runner.predicates.visibility import RESOLUTION_S, Span
 from runner.predicates.workload import in_percent
 from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.records.cause import Cause
-from runner.workload.history import SLOT_S, WorkloadHistory, tally
+from runner.workload.history import SLOT_S, Stream, WorkloadHistory, tally
 
 IN_FLIGHT_S = 0.5
 """A response this soon after a change may have been decided before it."""
@@ -114,32 +114,24 @@ class Available(Predicate, name="available", short="within"):
         if not load.streams.keys() & {*period.healthy}:
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
             return _gap(text, "add the nodes to the workload's 'to'")
-        # Evaluate as of the latest time for which all responses are recorded.
-        now = min(view.now.t, load.known_until(stream.node for stream in streams))
-        # In a finished run, evaluate as of the workload's end, unless that was long ago.
-        if load.run_has_finished and now > load.stopped:
-            now = max(load.stopped, now - SILENT_S)
+        now = evaluation_time(load, (stream.node for stream in streams), view)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
         within_s = self.within.seconds(view.units)
         start = max(period.start, load.started_at)
 
-        def last_served(after: float) -> float | None:
-            """Return the end of the last time slot since ``after`` with an acknowledgement, if any."""
-            first, last = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (after, now))
-            # ``served`` has one byte per slot, which is 1 if an acknowledgement arrived in that slot.
-            slot = max(stream.served.rfind(1, first, last) for stream in streams)
-            return None if slot < 0 else load.started_at + (slot + 1) * SLOT_S
-
         # A response just after the period began may have been decided before it, so it does not count.
-        served_at = last_served(start + IN_FLIGHT_S)
+        served_at = _last_served(load, streams, start + IN_FLIGHT_S, now)
         outage_start = served_at or start
         if now - outage_start > within_s:
             return self._outage(load, period, (outage_start, now), view)
         if served_at is None:
             # The period is too young for a violation, but the outage may have begun in earlier periods.
             long_outage_start = now - CHAINED * within_s
-            is_long = long_outage_start > load.started_at and last_served(long_outage_start) is None
+            is_long = (
+                long_outage_start > load.started_at
+                and _last_served(load, streams, long_outage_start, now) is None
+            )
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
         overdue_s = now - served_at - load.every
         if self._ends_undecided(period, overdue_s, view):
@@ -191,10 +183,8 @@ class Available(Predicate, name="available", short="within"):
             node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.increase > 0
         }
         if new_maxima := _beyond_quorum(series, rising, period, (baseline_time, now)):
-            interval, last_rise = (
-                view.memory.interval(fact),
-                max(node_rise.paused_since for node_rise in new_maxima),
-            )
+            interval = view.memory.interval(fact)
+            last_rise = max(node_rise.paused_since for node_rise in new_maxima)
             usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
             if self._ends_undecided(period, now - last_rise - usual_pause_s, view):
                 return self._waiting(f"{fact} has not risen", last_rise, view)
@@ -213,7 +203,8 @@ class Available(Predicate, name="available", short="within"):
         observed_nodes = [
             node for node in period.healthy if (node_rise := rises[node]) and node_rise.measured_s >= within_s
         ]
-        if not observed_nodes or any(rises[node] is None for node in period.healthy if node in series):
+        some_stopped_reporting = any(rises[node] is None for node in period.healthy if node in series)
+        if not observed_nodes or some_stopped_reporting:
             unobserved_nodes = [node for node in period.healthy if node not in observed_nodes]
             return _gap(
                 f"{fact} was not observed at {names(unobserved_nodes)}", "check that 'observe' gets the fact"
@@ -281,6 +272,14 @@ class Available(Predicate, name="available", short="within"):
             distance=0.0,
             unit="s",
         )
+
+
+def _last_served(load: WorkloadHistory, streams: Sequence[Stream], start: float, end: float) -> float | None:
+    """Return the end of the last time slot between two times in which an acknowledgement arrived, if any."""
+    first, last = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (start, end))
+    # ``served`` has one byte per slot, which is 1 if an acknowledgement arrived in that slot.
+    slot = max(stream.served.rfind(1, first, last) for stream in streams)
+    return None if slot < 0 else load.started_at + (slot + 1) * SLOT_S
 
 
 def _was_healthy(view: View, start: float) -> bool:

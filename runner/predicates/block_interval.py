@@ -62,10 +62,12 @@ class IntervalEstimator:
         if self.top is None:
             self.top = value
         elif value > self.top:
-            gain, self.top = value - self.top, value
+            gain = value - self.top
+            self.top = value
             if self.rises and self.rises[-1][0] == t:
                 # Several rises in one sample count as one.
-                gain += self.rises.pop()[1]
+                _, earlier_gain = self.rises.pop()
+                gain += earlier_gain
                 self._run.pop()
             self.rises.append((t, gain))
             self._run.append((t, gain))
@@ -116,13 +118,16 @@ class IntervalEstimator:
         """
         if self.learned is not None:
             return self.learned
-        if len(self.rises) <= MIN_GAPS or self.rises[-1][0] - self.rises[0][0] < MIN_SPAN_S:
+        if len(self.rises) <= MIN_GAPS:
             return None
-        # A gap is (seconds since the previous rise, heights gained).
+        (first_t, _), (last_t, _) = self.rises[0], self.rises[-1]
+        if last_t - first_t < MIN_SPAN_S:
+            return None
         gaps = _gaps(self.rises)
         # A rare jump of several heights is a catch-up, so prefer the single steps if they are the majority.
-        single_block_gaps = [gap for gap in gaps if gap[1] <= 1]
-        gaps = single_block_gaps if 2 * len(single_block_gaps) > len(gaps) else gaps
+        single_block_gaps = [(length, gain) for length, gain in gaps if gain <= 1]
+        if 2 * len(single_block_gaps) > len(gaps):
+            gaps = single_block_gaps
         lengths = sorted(length for length, _ in gaps)
         # Before the faults, drop a single outlier, and require enough other gaps.
         if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
@@ -132,7 +137,9 @@ class IntervalEstimator:
         # Average the gaps that are close to the median. Before the faults, the median is weighted by length,
         # so that bursts do not shorten it. Under faults, that would favour the pauses that they cause.
         typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
-        similar = [gap for gap in gaps if typical / SIMILAR <= gap[0] <= typical * SIMILAR]
+        similar = [
+            (length, gain) for length, gain in gaps if typical / SIMILAR <= length <= typical * SIMILAR
+        ]
         total_s = sum(length for length, _ in similar)
         return Interval(total_s / len(similar), total_s / sum(gain for _, gain in similar))
 

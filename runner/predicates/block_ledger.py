@@ -134,10 +134,11 @@ class Ledger:
         """
         for height, digest in points:
             by_hash = self.reports.get(height)
-            if by_hash and (
-                (digest not in by_hash and height != tip[0])
-                or not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values())
-            ):
+            if not by_hash:
+                continue
+            if digest not in by_hash and height != tip[0]:  # a fork below the tip
+                return False
+            if not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values()):
                 return False
         # No height may be listed twice.
         return len(points) == 1 or len(dict(points)) == len(points)
@@ -320,10 +321,14 @@ class Ledger:
         """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
-        skipped_heights = old_tip is not None and tip is not None and old_tip[0] + 1 < lowest
-        if chain and (
-            reorganised or (old_tip and skipped_heights and self._may_have_moved(chain, old_tip[0], lowest))
-        ):
+        may_have_moved = (
+            chain
+            and tip is not None
+            and old_tip is not None
+            and old_tip[0] + 1 < lowest  # the node skipped heights
+            and self._may_have_moved(chain, old_tip[0], lowest)
+        )
+        if may_have_moved or (chain and reorganised):
             # The node had a reorg, or may have switched forks in the heights that it skipped. The depth is
             # unknown, so no earlier hash can be trusted.
             chain = self.chain[node] = {}
@@ -403,20 +408,19 @@ class Ledger:
                     other for other in self.reports[height][digest] if other in among and other in self.tip
                 )
                 if rivals := [other for other in reporters if self.chain[other].get(height) == digest]:
-                    shorter_tip = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
-                    ancestor = self._common_height(node, rivals[:WITNESSES], height)
-                    # On a chain with empty slots, count only the slots that have a block.
-                    if EMPTY in chain.values():
-                        rival = max(rivals, key=self.tip.__getitem__)
-                        branch_lengths = [
-                            self._blocks_above(other, ancestor, height) for other in (node, rival)
-                        ]
-                        return Depth(
-                            min(length.least for length in branch_lengths),
-                            min(length.most for length in branch_lengths),
-                        )
-                    return Depth(max(0, shorter_tip - height + 1), max(0, shorter_tip - ancestor))
+                    return self._shorter_branch(node, rivals, height)
         return Depth()
+
+    def _shorter_branch(self, node: str, rivals: Sequence[str], fork_height: int) -> Depth:
+        """Return bounds on the length of the shorter of two branches: the node's and its rivals'."""
+        shorter_tip = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
+        ancestor = self._common_height(node, rivals[:WITNESSES], fork_height)
+        if EMPTY not in self.chain[node].values():
+            return Depth(max(0, shorter_tip - fork_height + 1), max(0, shorter_tip - ancestor))
+        # On a chain with empty slots, count only the slots that have a block.
+        rival = max(rivals, key=self.tip.__getitem__)
+        lengths = [self._blocks_above(other, ancestor, fork_height) for other in (node, rival)]
+        return Depth(min(length.least for length in lengths), min(length.most for length in lengths))
 
     def _blocks_above(self, node: str, ancestor: int, fork_height: int) -> Depth:
         """Return bounds on the number of blocks in a node's branch, on a chain with empty slots.
@@ -472,12 +476,13 @@ class Ledger:
         if not first_time <= since < second_time:
             return False
         # ``before`` has (time of the last change of the tip, previous height) by node.
-        tip_changed_at = self.before.get(first_reporter, (since, 0))[0]
+        tip_changed_at, _ = self.before.get(first_reporter, (since, 0))
         if tip_changed_at <= since or self.tip[first_reporter][0] <= height:
             return False
         # A conflict whose second hash was reported by ``since`` shows that the fork is not new.
         recent_conflicts = (self._conflict(a, b, fork_height) for fork_height in self.forked[-FORKS:])
-        return not any(conflict and conflict[1][0] <= since for conflict in recent_conflicts)
+        second_reports = (conflict[1] for conflict in recent_conflicts if conflict)
+        return not any(reported_at <= since for reported_at, _ in second_reports)
 
     def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
         """Return (report time, node) for two nodes with different blocks at a height, earliest first.

@@ -47,7 +47,8 @@ def examine_bound(
 
 def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str) -> Evidence:
     """Compare a bound on a graph: ``degree`` at each target, and any other fact for the whole subgraph."""
-    target_nodes, is_per_node = vertices(view, targets), bound.fact == "degree"
+    target_nodes = vertices(view, targets)
+    is_per_node = bound.fact == "degree"
     evidence = (
         _examine_each_node(view, bound, target_nodes, share, graph)
         if is_per_node
@@ -89,7 +90,7 @@ def _between_samples(
     ``memory.logged`` has the facts of those lines by node. They count only in ``during`` and ``always``, and
     only if the previous sample was already inside the window.
     """
-    previous_sample_t = view.memory.last_two_sample_times[0]
+    previous_sample_t, _ = view.memory.last_two_sample_times
     if view.phase not in ("during", "always") or previous_sample_t < view.span_start:
         return {}
     failure = Observed.MATCH if view.negated else Observed.MISMATCH
@@ -98,10 +99,11 @@ def _between_samples(
         values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
         # A bound without an operator, such as ``synced``, applies only to booleans.
         comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
-        line_results = (examine_value(view, bound, value) for value in comparable)
-        # A result is ((outcome, description), distance).
-        if first_failure := next((result for result in line_results if result[0][0] is failure), None):
-            results[node] = first_failure
+        for value in comparable:
+            (outcome, text), distance = examine_value(view, bound, value)
+            if outcome is failure:
+                results[node] = (outcome, text), distance
+                break
     return results
 
 
@@ -114,25 +116,22 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     """Compare the component count, diameter or edge connectivity of the targets' subgraph with the bound."""
     if not targets:
         return Evidence(nodes={})
-    # The component count needs only the components, and the other two facts need only the edges.
-    edges, parts = (
-        (None, components(view, graph)) if bound.fact == "components" else (edges_of(view, graph), ())
-    )
-    if parts is None or (bound.fact != "components" and edges is None):
+    value: int | None
+    if bound.fact == "components":
+        if (parts := components(view, graph)) is None:
+            return GRAPH_UNOBSERVED
+        target_set = set(targets)
+        groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
+        value = len(groups)
+        detail = sizes(groups) if groups else ""
+    elif (edges := edges_of(view, graph)) is None:
         return GRAPH_UNOBSERVED
-    target_set = set(targets)
-    groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
-    # Start with the component count, and replace it if another fact is asked for.
-    value: int | None = len(groups)
-    detail = sizes(groups) if groups else ""
-    if bound.fact == "diameter":
-        assert edges is not None
+    elif bound.fact == "diameter":
         value = graph_algorithms.diameter(edges, targets)
         if value is None:
             return Evidence(counterexample="the graph is disconnected and has no diameter")
         detail = f"the diameter is {value}"
-    elif bound.fact == "edge_connectivity":
-        assert edges is not None
+    else:
         value = graph_algorithms.edge_connectivity(edges, targets)
         detail = f"the loss of {value} connections can split the graph"
     (observed, text), distance = examine_value(view, bound, value)

@@ -106,10 +106,8 @@ def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: fl
         return {}
     # A fork's depth is the length of its shorter side. A node's own side reaches at most from the lowest base
     # to its tip, and the other side is at most the longest branch.
-    lowest_base, longest_branch = (
-        min(bases.values()),
-        max(ledger.tip[node][0] - base for node, base in bases.items()),
-    )
+    lowest_base = min(bases.values())
+    longest_branch = max(ledger.tip[node][0] - base for node, base in bases.items())
     return {
         node: Depth(0, max(0, min(longest_branch, tip[0] - lowest_base))) for node, tip in ledger.tip.items()
     }
@@ -131,22 +129,8 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     side may have abandoned its blocks in between.
     """
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
-    # Sets of nodes are bit masks, for speed. ``heights`` gets (height, its reporters) in ascending order.
-    all_bits, heights = (1 << len(bits)) - 1, []
-    for height in sorted(ledger.reports):
-        # The reporters of the first block at this height. An empty slot is not a block.
-        reporters = next(
-            (
-                block_reporters
-                for digest, block_reporters in ledger.reports[height].items()
-                if digest != EMPTY
-            ),
-            {},
-        )
-        if reporters.keys() >= bits.keys():
-            heights.append((height, all_bits))
-        elif reporter_bits := sum(bits.get(node, 0) for node in reporters):
-            heights.append((height, reporter_bits))
+    all_bits = (1 << len(bits)) - 1  # sets of nodes are bit masks, for speed
+    heights = _reporters_by_height(ledger, bits, all_bits)
     runs_by_node: dict[str, tuple[int, int]] = {}
     recorded_bits = 0
     for start, (_, reporter_bits) in enumerate(heights):
@@ -160,6 +144,21 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     return runs_by_node
 
 
+def _reporters_by_height(ledger: Ledger, bits: dict[str, int], all_bits: int) -> list[tuple[int, int]]:
+    """Return (height, bit mask of the nodes that reported its first block), in ascending order.
+
+    ``bits`` has each node's bit. An empty slot is not a block.
+    """
+    heights = []
+    for height in sorted(ledger.reports):
+        reporters = next((nodes for digest, nodes in ledger.reports[height].items() if digest != EMPTY), {})
+        if reporters.keys() >= bits.keys():
+            heights.append((height, all_bits))
+        elif reporter_bits := sum(bits.get(node, 0) for node in reporters):
+            heights.append((height, reporter_bits))
+    return heights
+
+
 def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:
     """Return two interleaved runs of blocks without a common reporter, or an empty tuple.
 
@@ -169,10 +168,8 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
     runs: list[_Run] = []
     for height, reporter_bits in heights:
         # Merge this block with all runs that share a reporter with it.
-        linked, runs = (
-            [earlier for earlier in runs if earlier.nodes & reporter_bits],
-            [earlier for earlier in runs if not earlier.nodes & reporter_bits],
-        )
+        linked = [earlier for earlier in runs if earlier.nodes & reporter_bits]
+        runs = [earlier for earlier in runs if not earlier.nodes & reporter_bits]
         run = _Run(reporter_bits, 1, height, height)
         for linked_run in linked:
             run = _Run(

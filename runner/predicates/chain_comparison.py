@@ -54,18 +54,25 @@ class ChainComparison:
         The result lists the nodes that disagree (``nodes``), and among them those on another chain
         (``rivals``). ``needs_all`` means that every node must agree.
         """
-        # The size of an agreeing group is the number of compared nodes less those that disagree.
         best = disagreement = self._with_highest(tips, needs_all=needs_all)
         # While the rivals outnumber the best agreeing group, look for a larger group among them.
-        while len(disagreement.rivals) > len(tips) - len(best.nodes):
+        while len(disagreement.rivals) > (best_group_size := len(tips) - len(best.nodes)):
             rival_tips = {node: tips[node] for node in disagreement.rivals}
             disagreement = self._with_highest(rival_tips, needs_all=needs_all)
-            if len(rival_tips) - len(disagreement.nodes) > len(tips) - len(best.nodes):
+            rival_group_size = len(rival_tips) - len(disagreement.nodes)
+            if rival_group_size > best_group_size:
                 outlier = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
                 outliers = {node: outlier for node in tips if node not in rival_tips}
-                nodes, rivals = outliers | disagreement.nodes, outliers | disagreement.rivals
-                best = replace(disagreement, nodes=nodes, rivals=rivals, reason=best.reason, fork=best.fork)
-                best.distance, best.unit = float(len(nodes)), "nodes"
+                nodes = outliers | disagreement.nodes
+                best = replace(
+                    disagreement,
+                    nodes=nodes,
+                    rivals=outliers | disagreement.rivals,
+                    reason=best.reason,
+                    fork=best.fork,
+                    distance=float(len(nodes)),
+                    unit="nodes",
+                )
         self._compare_older_blocks(tips, best)
         if best.behind:
             best.reason = "; ".join(filter(None, (best.reason, grouped(best.behind))))
@@ -107,7 +114,8 @@ class ChainComparison:
 
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
-        ledger, previous_sample_t = self.ledger, self.view.memory.last_two_sample_times[0]
+        ledger = self.ledger
+        previous_sample_t, _ = self.view.memory.last_two_sample_times
         main, *others = branches(
             {
                 node: ledger.reported_chain(node, tip, self.lag, previous_sample_t)
@@ -146,7 +154,9 @@ class ChainComparison:
         by_tip: dict[Point, list[str]] = {}
         for node, tip in tips.items():
             by_tip.setdefault(tip, []).append(node)
-        ledger, leader, unlinked = self.ledger, main[-1], []
+        ledger = self.ledger
+        leader = main[-1]
+        unlinked = []
         for tip, nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
             height = ledger.last_common_height(leader, nodes[0])
             own_block, leader_block = (
@@ -190,7 +200,7 @@ class ChainComparison:
             retention = {node: self._retention(node, height) for node in hashes}
             retained = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
             if len(counts := Counter(retained.values())) > 1:
-                majority_hash = counts.most_common(1)[0][0]
+                majority_hash = max(counts, key=counts.__getitem__)
                 differing = [node for node, digest in retained.items() if digest != majority_hash]
                 self._add_fork(disagreement, height, differing, retained, majority_hash)
                 disagreement.distance += len(differing) if disagreement.unit == "nodes" else 0
@@ -234,10 +244,8 @@ class ChainComparison:
         for node in nodes:
             disagreement.nodes[node] = disagreement.rivals[node] = Observed.MISMATCH, texts[hashes[node]]
         if disagreement.fork is None:
-            disagreement.fork, disagreement.reason = (
-                height,
-                f"{self.fact} differs at height {height}: {describe_values(hashes)}",
-            )
+            disagreement.fork = height
+            disagreement.reason = f"{self.fact} differs at height {height}: {describe_values(hashes)}"
 
     def _incomparable(self) -> NodeEvidence:
         return (

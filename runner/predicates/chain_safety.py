@@ -91,7 +91,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
         """Compare the targets' current values. Points are compared by height."""
         nodes: dict[str, NodeEvidence] = {}
         values: dict[str, Any] = {}
-        unobserved, judged = observations.unobserved(view, self.needs().facts), self.judged(view)
+        unobserved = observations.unobserved(view, self.needs().facts)
+        judged = self.judged(view)
         for node in relations.compared(view, self, judged):
             value, gap = (
                 (None, unobserved[node]) if node in unobserved else self._comparable_value(view, node)
@@ -166,7 +167,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             # comparison.
             disagreement.nodes = time_alignment.superseded(view, self.fact, values)
             texts = {node: text for node, text in texts.items() if node not in disagreement.nodes}
-        most_common = Counter(texts.values()).most_common(1)[0][0]
+        most_common, _ = Counter(texts.values()).most_common(1)[0]
         disagreement.rivals = {
             node: (Observed.MISMATCH, f"has {contrast(value, most_common)}")
             for node, value in texts.items()
@@ -239,16 +240,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         ledger, targets = view.memory.ledgers.get(self.fact), set(view.targets(self))
         if ledger is None:
             return no_points(self.fact)
-        conflicts, among = {}, targets.union(relations.counterparts(view, self))
-        for height in ledger.forked:
-            by_hash = {
-                digest: [node for node in reporters if node in among]
-                for digest, reporters in ledger.reports[height].items()
-            }
-            by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
-            # A conflict needs two hashes, at least one of them from a target.
-            if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
-                conflicts[height] = by_hash
+        among = targets.union(relations.counterparts(view, self))
+        conflicts = _conflicts(ledger, targets, among)
         if not conflicts:
             return self._coverage_evidence(view, ledger, among)
         height = min(conflicts)
@@ -265,8 +258,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         )
         if first_seen_height != height:  # the violation is dated by this one
             suffix += f", first seen at height {first_seen_height}"
+        majority_hash, _ = ranked[0]
         nodes: dict[str, NodeEvidence] = {
-            node: (Observed.MISMATCH, f"has {short(digest, [ranked[0][0]])} at height {height}")
+            node: (Observed.MISMATCH, f"has {short(digest, [majority_hash])} at height {height}")
             for digest, members in ranked[1:]
             for node in members
         }
@@ -293,9 +287,26 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             max(shared.get(target, 0), *unshared.get(target, ()), 0)
             for target in targets & ledger.latest.keys()
         )
-        incomparable_text = (
-            f"cannot be compared: it reported no {self.fact} at a height that the others reported"
-        )
+
+        def why_incomparable(node: str) -> str | None:
+            if len(top_heights) > 1:
+                text = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
+                if node not in shared:
+                    return text
+                # Only heights up to the second highest top can have been reported by another node.
+                if sum(height <= top_heights[-2] for height in unshared.get(node, ())) > MAX_UNSHARED_HEIGHTS:
+                    return f"{text} since height {shared[node]}"
+            branch = branches.get(node)
+            if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
+                return f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
+            if node in parallel:
+                first, last = parallel[node]
+                return (
+                    f"shares none of its {self.fact} heights from {first} to {last} "
+                    "with other nodes that passed them"
+                )
+            return None
+
         nodes: dict[str, NodeEvidence] = {}
         remedy = ""
         for node in view.ran(self):
@@ -304,24 +315,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                 nodes[node] = (
                     (Observed.GAP, NO_HASH.format(self.fact)) if is_number else view.lacks(node, self.fact)
                 )
-            elif len(top_heights) > 1 and (
-                # Only heights up to the second highest top can have been reported by another node.
-                node not in shared
-                or sum(height <= top_heights[-2] for height in unshared.get(node, ())) > MAX_UNSHARED_HEIGHTS
-            ):
-                nodes[node] = (
-                    Observed.GAP,
-                    incomparable_text + (f" since height {shared[node]}" if node in shared else ""),
-                )
+            elif reason := why_incomparable(node):
+                nodes[node] = Observed.GAP, reason
                 remedy = BY_HEIGHT
-            elif (branch := branches.get(node)) and min(
-                branch.blocks, branch.rival_blocks
-            ) > MAX_UNSHARED_HEIGHTS:
-                text = f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
-                nodes[node], remedy = (Observed.GAP, text), BY_HEIGHT
-            elif node in parallel:
-                text = "shares none of its {} heights from {} to {} with other nodes that passed them"
-                nodes[node], remedy = (Observed.GAP, text.format(self.fact, *parallel[node])), BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         standstill = no_growth(self.fact, ledger)
@@ -338,6 +334,23 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             distance=0.0,
             unit="heights",
         )
+
+
+def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, dict[str, list[str]]]:
+    """Return height → hash → reporters, for the heights at which the nodes in ``among`` differ.
+
+    At least one of the hashes must come from a target.
+    """
+    conflicts = {}
+    for height in ledger.forked:
+        by_hash = {
+            digest: [node for node in reporters if node in among]
+            for digest, reporters in ledger.reports[height].items()
+        }
+        by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
+        if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
+            conflicts[height] = by_hash
+    return conflicts
 
 
 def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str, float]]) -> float:
@@ -359,7 +372,8 @@ def _describe_sides(
         sides.setdefault(tuple(digest for _, digest in in_order), []).append(node)
     parts = []
     for digests, members in sorted(sides.items(), key=lambda side: len(side[0]) > 1):
-        verb = "had" if len(digests) > 1 else "has" if len(members) == 1 else "have"
+        present_verb = "has" if len(members) == 1 else "have"
+        verb = "had" if len(digests) > 1 else present_verb
         hash_texts = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)
         parts.append(f"{names(members, 5)} {verb} {hash_texts}")
     return parts
@@ -471,10 +485,8 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        shortfall, finalized_head_heights = (
-            0.0,
-            self._in_head_units(view, start_height if has_same_unit else inf),
-        )
+        finalized_head_heights = self._in_head_units(view, start_height if has_same_unit else inf)
+        shortfall = 0.0
 
         def examine_node(node: str) -> NodeEvidence:
             nonlocal shortfall
@@ -484,11 +496,8 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             # If the node finalized a block that was a head above the start height, compare that head's
             # height.
             if finalized_head_heights.get(node, start_height) > start_height:
-                finalized = (
-                    max(finalized_head_heights[node], finalized)
-                    if has_same_unit
-                    else finalized_head_heights[node]
-                )
+                head_height = finalized_head_heights[node]
+                finalized = max(head_height, finalized) if has_same_unit else head_height
             elif not has_same_unit:
                 return self._not_fresh(view, node, finalized)
             shortfall = max(shortfall, start_height + 1 - finalized)

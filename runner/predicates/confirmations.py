@@ -40,6 +40,7 @@ class Confirmations:
             reported_at = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
             if height >= anchor and reported_at <= max(begun, confirmed_until):
                 confirmed_until = max(confirmed_until, t)
-        newest_examined = new_confirmations[0][1] if new_confirmations else last_examined
-        self._proofs[begun] = newest_examined, confirmed_until
+        if new_confirmations:
+            _, last_examined = new_confirmations[0]  # the newest
+        self._proofs[begun] = last_examined, confirmed_until
         return confirmed_until

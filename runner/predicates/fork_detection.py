@@ -98,10 +98,13 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
             continue
         branch.chain[height] = digest
         same_hash = by_hash.setdefault(digest, [])
-        for other in same_hash:
-            if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch):
-                other.merge(branch)
-                break
+        joinable = (
+            other
+            for other in same_hash
+            if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch)
+        )
+        if (same_chain := next(joinable, None)) is not None:
+            same_chain.merge(branch)
         else:
             same_hash.append(branch)
             result.append(branch)

@@ -59,7 +59,8 @@ def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     if view.now.reach is None:
         return None
     # Nodes with equal reachability form a block, and ``cut`` has the pairs of blocks that cannot communicate.
-    block, cut = graph_algorithms.block_of(view.now.reach), view.now.reach[1]
+    block = graph_algorithms.block_of(view.now.reach)
+    _, cut = view.now.reach
     return {
         a: frozenset(
             b for b in running if a != b and not _is_cut(block, cut, a, b) and not _is_cut(block, cut, b, a)

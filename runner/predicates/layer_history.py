@@ -34,9 +34,12 @@ class LayerHistory(FactHistory):
 
     def __init__(self, full_history: FactHistory, layer: str, nodes: Collection[str]) -> None:
         super().__init__(full_history._about)
+        # Remove the attributes that all layers share, so that ``__getattr__`` reads the full history's.
         for name in vars(self).keys() - _OWN:
             delattr(self, name)
-        self._full_history, self._nodes, self.prefix = full_history, nodes, f"{layer}:"
+        self._full_history = full_history
+        self._nodes = nodes
+        self.prefix = f"{layer}:"
         self.reorgs = Reorgs(full_history.restarts)
         self.late_intervals = self._layer_facts(full_history.late_intervals)
         self.possible_gaps_s = self._layer_facts(full_history.possible_gaps_s)

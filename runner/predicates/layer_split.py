@@ -110,28 +110,30 @@ def examine(
                 for node in sorted(part.only or ())
                 if part.view.is_running(node)
             }
-            results.append(("", Evidence(nodes=unobserved, share=vars(check)["share"]), results[0][2]))
+            _, _, first_needs = results[0]  # such a part is never the first, and has no needs of its own
+            results.append(("", Evidence(nodes=unobserved, share=vars(check)["share"]), first_needs))
             continue
         part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
         evidence, needs = collect(part.view, part_check)
-        if evidence.nodes is not None:
-            nodes = {
-                node: outcome
-                for node, outcome in evidence.nodes.items()
-                if part.only is None or node in part.only
-            }
-            # The overall reason may name nodes that were just dropped, so keep it only if none was.
-            mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
-            evidence = replace(
-                evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch
-            )
-        results.append((part.layer, evidence, needs))
+        results.append((part.layer, _restrict(evidence, part, needs), needs))
     _, _, first_needs = results[0]
     common_facts = tuple(
         fact for fact in first_needs.facts if all(fact in needs.facts for _, _, needs in results)
     )
     merged = _merge([(layer, evidence) for layer, evidence, _ in results])
     return merged, first_needs._replace(facts=common_facts or _named_facts(check))
+
+
+def _restrict(evidence: Evidence, part: Part, needs: Needs) -> Evidence:
+    """Keep the outcomes of the part's own targets, with gaps where required observations are missing."""
+    if evidence.nodes is None:
+        return evidence
+    nodes = {
+        node: outcome for node, outcome in evidence.nodes.items() if part.only is None or node in part.only
+    }
+    # The overall reason may name nodes that were just dropped, so keep it only if none was.
+    mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
+    return replace(evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch)
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:
@@ -148,14 +150,10 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
             nodes[node] = worst((nodes.get(node, outcome), outcome))
     failing = [(layer, part) for layer, part in by_layer if _has_outcome(part, Observed.MISMATCH)]
     farthest = max(parts, key=lambda part: part.distance or 0.0)
-    is_single_layer = len({layer for layer, _ in by_layer if layer}) < 2
-    summaries = {part.summary for part in parts if part.summary}
     share = next((part.share for part in parts if part.nodes), "all")
     confirmations = {node: t for part in parts for node, t in (part.confirmations or {}).items()}
     return Evidence(
-        summary=summaries.pop() + ("" if is_single_layer else " in each layer")
-        if len(summaries) == 1
-        else _join_texts(by_layer, "summary"),
+        summary=_merged_summary(by_layer),
         counterexample=_join_texts(by_layer, "counterexample"),
         coverage=_total_coverage([item for part in parts for item in part.coverage]),
         gaps=tuple(gap for part in parts for gap in part.gaps),
@@ -171,6 +169,15 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_non_null(part.measured_from for part in parts), default=None),
     )
+
+
+def _merged_summary(by_layer: Sequence[tuple[str, Evidence]]) -> str:
+    """Return the summary that all layers share, or else list each layer's."""
+    summaries = {evidence.summary for _, evidence in by_layer if evidence.summary}
+    if len(summaries) != 1:
+        return _join_texts(by_layer, "summary")
+    is_single_layer = len({layer for layer, _ in by_layer if layer}) < 2
+    return summaries.pop() + ("" if is_single_layer else " in each layer")
 
 
 def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
@@ -215,9 +222,8 @@ def in_head_units(view: View, targets: Targets, fact: str) -> str:
     if layers.is_plain:
         return fact
     equivalents = {layers.of(node).in_head_units(fact) for node in view.targets(targets)}
+    if len(equivalents) != 1:
+        return fact
+    equivalent = equivalents.pop()
     # A journal of an earlier version lacks the facts that its presets have gained since.
-    return (
-        equivalent
-        if len(equivalents) == 1 and (equivalent := equivalents.pop()) in view.memory.known
-        else fact
-    )
+    return equivalent if equivalent in view.memory.known else fact

@@ -47,8 +47,10 @@ class LayersAgree(NodePredicate, name="layers_agree"):
 
     def examine(self, view: View) -> Evidence:
         """Compare the clients of each target's participant. Both get the outcome of their pair."""
-        layers, nodes = view.memory.layers, dict[str, NodeEvidence]()
-        for clients in view.roster.participants.split(view.roster.participants.whole(view.targets(self))):
+        layers = view.memory.layers
+        nodes: dict[str, NodeEvidence] = {}
+        targets_with_partners = view.roster.participants.whole(view.targets(self))
+        for clients in view.roster.participants.split(targets_with_partners):
             beacons, executions = (
                 [client for client in clients if layers.of(client).provides(fact)]
                 for fact in (PARENT, BEACON_PARENT)

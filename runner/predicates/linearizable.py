@@ -93,10 +93,8 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             unit="keys",
         )
     succeeded = [operation for operation in history.operations if operation.outcome == OK]
-    starts, readers = (
-        [operation.start for operation in succeeded],
-        {operation.node for operation in succeeded if operation.kind == READ},
-    )
+    starts = [operation.start for operation in succeeded]
+    readers = {operation.node for operation in succeeded if operation.kind == READ}
     counts_by_fault = {
         fault: bisect_right(starts, end) - bisect_left(starts, start)
         for fault, (start, end) in rules.faults_within(view, (-inf, inf)).items()

@@ -129,18 +129,18 @@ class Log(NodePredicate, name="log", short="text"):
 
         Return a gap instead if the only matching lines may have been written just outside the window.
         """
-        logs, fault_start = view.memory.logs, view.begun
+        logs = view.memory.logs
         # A line was written at some time between its ``start`` and its ``end``. Lines that end from
         # ``search_start`` on are considered, and those that start from ``earliest`` on are accepted.
         earliest = search_start = since
         # A node may react just before the window opens, but not before the fault begins.
-        reaction_start = max(since - RESOLUTION_S, min(since, fault_start))
+        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         # Allow for that, unless the line is forbidden, or the node also logged it in the second before.
-        if not view.negated and not any(
-            line.end < reaction_start
-            for line in logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
-        ):
-            earliest, search_start = since - RESOLUTION_S, reaction_start
+        if not view.negated:
+            previous_lines = logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
+            if not any(line.end < reaction_start for line in previous_lines):
+                earliest = since - RESOLUTION_S
+                search_start = reaction_start
         borderline = None
         for line in logs.lines(node, self.pattern, search_start, view.until):
             if earliest <= line.start and line.end <= view.until:

@@ -70,7 +70,8 @@ class LogIndex:
         elif event["event"] == "unread":
             self.unread = frozenset(event["nodes"])
         elif event["event"] == "model":
-            at, skews = float(event.get("at", t)), (event.get("state") or {}).get("clocks") or {}
+            at = float(event.get("at", t))
+            skews = (event.get("state") or {}).get("clocks") or {}
             if changed := self._clocks.record_skews(at, float(event.get("done", at)), skews):
                 for arrivals in self.arrivals.values():  # a change is journalled only when it is done
                     arrivals.discard_stamps(changed, at)

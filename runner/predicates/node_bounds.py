@@ -29,18 +29,24 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     result, value = _examine_observed(view, node, bound)
     is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
     (outcome, _), _ = result
-    # ``top_height[1]`` is whether some running node's height is unobserved.
-    if is_relative and outcome in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
-        # The outcome can only change at the bound itself, or beyond it.
-        possible_values = (
-            possible
-            for possible in (bound.value, inf)
-            if isinstance(possible, int | float) and possible > value
-        )
-        if any(examine_value(view, bound, possible)[0][0] is not outcome for possible in possible_values):
-            text = f"has an unknown {bound.fact}, because another node's height was not observed"
-            return (Observed.GAP, text), 0.0
-    return result
+    if not is_relative or outcome not in (Observed.MATCH, Observed.MISMATCH):
+        return result
+    _, some_height_is_unobserved = view.top_height
+    if not some_height_is_unobserved:
+        return result
+    # The outcome can only change at the bound itself, or beyond it.
+    possible_values = (
+        possible for possible in (bound.value, inf) if isinstance(possible, int | float) and possible > value
+    )
+    if all(_outcome_of(view, bound, possible) is outcome for possible in possible_values):
+        return result
+    text = f"has an unknown {bound.fact}, because another node's height was not observed"
+    return (Observed.GAP, text), 0.0
+
+
+def _outcome_of(view: View, bound: Bound, value: float) -> Observed:
+    (outcome, _), _ = examine_value(view, bound, value)
+    return outcome
 
 
 def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
@@ -86,7 +92,7 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
         for possible in (bound.value, depth.most)
         if isinstance(possible, int | float) and depth.least < possible <= depth.most
     )
-    if all(examine_value(view, bound, possible)[0][0] is outcome for possible in possible_depths):
+    if all(_outcome_of(view, bound, possible) is outcome for possible in possible_depths):
         return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
     return (Observed.PENDING if depth.searching and not view.window_has_closed else Observed.GAP, text), 0.0

@@ -71,7 +71,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             nodes = {node: refutation or INTACT for node, refutation in refuted.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
         # If nothing was finalized before the fault, there is no prefix that could have been lost.
-        if not any(refuted.values()) and refuted and not any(self._anchor(view, n) for n in view.running()):
+        nothing_is_refuted = refuted and not any(refuted.values())
+        if nothing_is_refuted and not any(self._anchor(view, n) for n in view.running()):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
             return Evidence(nodes=dict.fromkeys(refuted, INTACT), pending=gap)
         confirmed = {n for n in view.running() if not refuted.get(n) and self._is_confirmed(view, ledger, n)}
@@ -156,6 +157,12 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         restarts = view.memory.restarts.get(node)
         return max(view.span_start, view.begun, restarts[-1] if restarts else view.begun)
 
+    def _decreased_after(self, view: View, node: str, t: float) -> bool:
+        """Return whether the fact fell, or a block was replaced, at the node after the time ``t``."""
+        newest_first = reversed(view.memory.decreases.get(self.fact, []))
+        later = takewhile(lambda decrease: decrease.t > t, newest_first)
+        return any(decrease.node == node for decrease in later)
+
     def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
         """Return whether the node's last pre-fault block (its anchor) was recently shown to be unchanged."""
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
@@ -167,10 +174,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         confirmed_until = view.memory.confirmations[self.fact, node].intact_until(
             node, anchor, view.begun, ledger
         )
-        later_decreases = takewhile(
-            lambda decrease: decrease.t > confirmed_until, reversed(view.memory.decreases.get(self.fact, []))
-        )
-        if any(decrease.node == node for decrease in later_decreases):
+        if self._decreased_after(view, node, confirmed_until):
             return False  # the node has replaced blocks since, to an unknown depth
         # The confirmation must be from inside the window, after any restart, and within the last few samples.
         return confirmed_until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
@@ -181,7 +185,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         The node is pending while the first re-read is not due yet. After that, it passes only if it shares a
         recent block with one of the ``confirmed`` nodes.
         """
-        anchor, (height, digest) = self._anchor(view, node), ledger.tip.get(node, (-1, ""))
+        anchor = self._anchor(view, node)
+        height, digest = ledger.tip.get(node, (-1, ""))
         if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
             behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
             return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
@@ -193,10 +198,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             window_start = max(view.span_start, view.begun)
             window_just_opened = view.phase != "after" and self._earliest(view, node) == window_start
             return (Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING), text
-        decreases = takewhile(
-            lambda decrease: decrease.t > view.begun, reversed(view.memory.decreases.get(self.fact, []))
-        )
-        if any(decrease.node == node for decrease in decreases):
+        if self._decreased_after(view, node, view.begun):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
         # Hashes commit to their ancestors. So a current block at or above the anchor proves the prefix, if a
         # confirmed node has the same block.

@@ -15,6 +15,7 @@ from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.predicate import Predicate
 
 if TYPE_CHECKING:
+    from runner.predicates.fact_history import Reply
     from runner.predicates.view import View
 
 EVERY_S = 1.0
@@ -65,11 +66,7 @@ class Probe(Predicate, ActivityFields, name="probe"):
 
         replies = view.memory.replies.get(self.key, Replies())
         last, upcoming = replies.around(now)
-        # The first response gets a fixed time. A later one gets a multiple of the previous response time, or
-        # ``OPEN_S`` if that is longer.
-        timeout_s = (
-            FIRST_S if last is None else max(OPEN_S, LATE * last.took_s if last.met is not None else 0)
-        )
+        timeout_s = _response_timeout_s(last)
         # The network is stable before the faults, so a response from before the hold remains valid.
         if last is None or (last.asked < view.since and view.phase != "before"):
             if now - view.since > EVERY_S + timeout_s:
@@ -90,6 +87,15 @@ class Probe(Predicate, ActivityFields, name="probe"):
             counterexample=counterexample,
             coverage=(Coverage(f"responses of {name}", responses),),
         )
+
+
+def _response_timeout_s(previous: Reply | None) -> float:
+    """Return the time that a probe's next response may take, given its previous one."""
+    if previous is None:
+        return FIRST_S
+    if previous.met is None:  # the call failed, so its duration sets no precedent
+        return OPEN_S
+    return max(OPEN_S, LATE * previous.took_s)
 
 
 def _unanswered(text: str) -> Evidence:

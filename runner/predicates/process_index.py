@@ -118,9 +118,11 @@ class ProcessIndex:
         elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
             self.suspects.append(crash)
         elif not event.get("expected"):
-            previous, self._latest[crash.node] = self._latest.get(crash.node), crash
+            previous = self._latest.get(crash.node)
+            self._latest[crash.node] = crash
             # A wrapper that exits because its program did is not a second crash.
-            if crash.program or not (previous and previous.program and t - previous.t < _SAME_CRASH_S):
+            program_just_crashed = previous and previous.program and t - previous.t < _SAME_CRASH_S
+            if crash.program or not program_just_crashed:
                 self.crashes.append(crash)
 
     def doubt_next_kill(self, node: str, since: float) -> None:

@@ -100,10 +100,11 @@ class IntervalPredicate(NodePredicate):
         the longest natural gap if the intervals are random or irregular, and at least ``MIN_STALL_S``.
         """
         learned = view.memory.interval(self.fact)
-        interval_s = (
-            self.interval.seconds(view.units) if self.interval else learned.rise_s if learned else None
-        )
-        if interval_s is None:
+        if self.interval:
+            interval_s = self.interval.seconds(view.units)
+        elif learned:
+            interval_s = learned.rise_s
+        else:
             return Timing(None, MIN_STALL_S)
         # A fact cannot be seen to rise more often than it is sampled or polled.
         interval_s = max(interval_s, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
@@ -123,7 +124,9 @@ class IntervalPredicate(NodePredicate):
     def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
         """Return the declared or learned interval."""
         learned = memory.interval(self.fact)
-        return self.interval.seconds(units) if self.interval else learned.rise_s if learned else 0.0
+        if self.interval:
+            return self.interval.seconds(units)
+        return learned.rise_s if learned else 0.0
 
     def lacks(self, view: View, node: str) -> NodeEvidence:
         """Describe a node that reports no numeric value for the fact."""
@@ -212,26 +215,26 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             nodes |= self._undated_gains(view, nodes)
         confirmations = self._confirmations(view, rises, timing)
         failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
+        shortfalls = (self._shortfall(node_rise, required_speed) for node_rise in failed)
+        measured_from = None
+        if required_speed and outcomes:
+            measured_from = view.now.t - min(node_rise.measured_s for node_rise in outcomes)
         return Evidence(
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
             remedy=_remedy(timing) if outcomes else "",
-            # The largest shortfall from the required increase, and at least one height.
-            distance=max(
-                (
-                    max(1.0, (self.gain or required_speed * node_rise.measured_s - 1) - node_rise.increase)
-                    for node_rise in failed
-                ),
-                default=0.0,
-            ),
+            distance=max(shortfalls, default=0.0),
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
             confirmations=confirmations,
-            measured_from=view.now.t - min(node_rise.measured_s for node_rise in outcomes)
-            if required_speed and outcomes
-            else None,
+            measured_from=measured_from,
         )
+
+    def _shortfall(self, node_rise: Rise, required_speed: float) -> float:
+        """Return by how much a failing node missed the required increase: at least one height."""
+        required = self.gain or required_speed * node_rise.measured_s - 1
+        return max(1.0, required - node_rise.increase)
 
     def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
         """Return the longest halt that still passes: the allowed pause plus ``allowance_s``.
@@ -270,28 +273,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         """
         now, series = view.now.t, view.memory.series(self.fact)
         allowance_s = self._max_pause_s(view, timing, required_speed)
-        # A rise before the fault is no progress during it, and a rise before its end is no recovery.
-        earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
-        # A speed is measured inside the window, but may reach back one stall time while the window is young.
-        if required_speed and view.phase in ("during", "always"):
-            earliest = max(earliest, min(view.span_start, now - timing.stall_s))
-        # A speed is averaged over several stall times, and over long enough to require several blocks.
-        lookback_s = (
-            max(INTERVALS * timing.stall_s, INTERVALS / required_speed) if required_speed else allowance_s
-        )
-        # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.
-        if timing.interval_s is None and view.phase in ("before", "trigger"):
-            lookback_s = inf
-        # A gain is the total since the fault first took effect, or since the window opened.
-        if self.gain is not None:
-            earliest, lookback_s = view.effect(first=True), inf
+        earliest, lookback_s = self._measured_period(view, timing, required_speed, allowance_s)
         rises: dict[str, Rise | None] = {}
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         for node in self.judged(view):
             start = earliest
-            if view.phase not in ("after", "before") and view.memory.was_down(
-                node, max(start, now - allowance_s)
-            ):
+            if not view.has_deadline and view.memory.was_down(node, max(start, now - allowance_s)):
                 # A recently stopped node is exempt, unless it has stalled across several stops.
                 if self.gain is None and (stall := self._stall_across_stops(view, node, allowance_s)):
                     rises[node] = stall
@@ -299,12 +286,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             # Do not measure from a value that is left over from an earlier poll.
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
-            if (
-                required_speed
-                and view.phase == "after"
-                and node in series
-                and not _only_fell(series[node], start)
-            ):
+            measures_recovered_speed = required_speed and view.phase == "after"
+            if measures_recovered_speed and node in series and not _only_fell(series[node], start):
                 # The stall and the catch-up jump that ends it are not part of the speed after the recovery.
                 times = series[node].times
                 start = max(start, times[min(bisect_right(times, start), len(times) - 1)])
@@ -316,6 +299,26 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.reopened is not None and self.gain is None:
                 rises[node] = self._stall_across_flaps(view, node, allowance_s) or rises[node]
         return rises
+
+    def _measured_period(
+        self, view: View, timing: Timing, required_speed: float, allowance_s: float
+    ) -> tuple[float, float]:
+        """Return the earliest time from which a rise counts, and how far back a measurement looks."""
+        # A gain is the total since the fault first took effect, or since the window opened.
+        if self.gain is not None:
+            return view.effect(first=True), inf
+        # A rise before the fault is no progress during it, and a rise before its end is no recovery.
+        earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
+        # A speed is measured inside the window, but may reach back one stall time while the window is young.
+        if required_speed and view.phase in ("during", "always"):
+            earliest = max(earliest, min(view.span_start, view.now.t - timing.stall_s))
+        # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.
+        if timing.interval_s is None and view.phase in ("before", "trigger"):
+            return earliest, inf
+        # A speed is averaged over several stall times, and over long enough to require several blocks.
+        if required_speed:
+            return earliest, max(INTERVALS * timing.stall_s, INTERVALS / required_speed)
+        return earliest, allowance_s
 
     def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return the node's rise of zero if the fact has stalled across two or more stops; otherwise None.
@@ -333,7 +336,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if (down_to or now) > pause_start
         ]
         stopped_s = sum(end - start for start, end in stops)
-        running_s, catch_up_s = now - pause_start - stopped_s, min(allowance_s, stopped_s)
+        running_s = now - pause_start - stopped_s
+        catch_up_s = min(allowance_s, stopped_s)
         if len(stops) < 2 or running_s < allowance_s + catch_up_s:
             return None
         return rise(series, now, pause_start)
@@ -350,13 +354,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return None
         base = view.memory.visibility.first_current(node, self.fact, base)
         node_rise = rise(view.memory.series(self.fact).get(node), view.now.t, base)
-        return (
-            node_rise
-            if node_rise
-            and node_rise.increase <= 0
-            and node_rise.measured_s >= allowance_s - view.sample_s / 2
-            else None
-        )
+        if node_rise is None or node_rise.increase > 0:
+            return None
+        was_observed_throughout = node_rise.measured_s >= allowance_s - view.sample_s / 2
+        return node_rise if was_observed_throughout else None
 
     def _max_pause_s(self, view: View, timing: Timing, required_speed: float) -> float:
         """Return the longest time that the fact may go without a rise.
@@ -400,9 +401,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 Observed.PENDING,
                 f"{self.fact} has not risen in the window, which is too short to prove a stall",
             )
-        if node_rise.increase <= 0 or (
-            required_speed and node_rise.measured_s < timing.stall_s - view.sample_s
-        ):
+        is_too_short_for_speed = required_speed and node_rise.measured_s < timing.stall_s - view.sample_s
+        if node_rise.increase <= 0 or is_too_short_for_speed:
             return Observed.PENDING, f"{text}, too short a time to judge progress"
         if not required_speed:
             return Observed.MATCH, text
@@ -445,15 +445,16 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         risen by ``gain`` since its last report before that. The rise may or may not precede the window.
         """
         series, measure_from = view.memory.series(self.fact), view.effect(first=True)
-        return {
-            node: (Observed.GAP, f"was not observed when the window opened, and {text}")
-            for node, (outcome, text) in nodes.items()
-            if outcome is Observed.MISMATCH
-            and (series[node].at(view.now.t) or 0.0) - (series[node].before(measure_from) or 0.0)
-            >= (self.gain or 0)
-            and view.memory.visibility.first_current(node, self.fact, measure_from)
-            > measure_from + 2 * view.sample_s
-        }
+        gaps: dict[str, NodeEvidence] = {}
+        for node, (outcome, text) in nodes.items():
+            if outcome is not Observed.MISMATCH:
+                continue
+            increase = (series[node].at(view.now.t) or 0.0) - (series[node].before(measure_from) or 0.0)
+            if increase >= (self.gain or 0):
+                first_observed = view.memory.visibility.first_current(node, self.fact, measure_from)
+                if first_observed > measure_from + 2 * view.sample_s:
+                    gaps[node] = Observed.GAP, f"was not observed when the window opened, and {text}"
+        return gaps
 
     def _confirmations(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> dict[str, float]:
         """Return, by node, the latest recovery time that its rises confirm; -inf if it has not risen.
@@ -487,7 +488,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         ]
         if not speeds:
             learned = memory.interval(self.fact)
-            unit_s = self.interval.seconds(view.units) if self.interval else learned.unit_s if learned else 0
+            learned_unit_s = learned.unit_s if learned else 0
+            unit_s = self.interval.seconds(view.units) if self.interval else learned_unit_s
             return 1 / unit_s if unit_s else 0.0
         # Once the first fault has begun, the result is final and can be cached.
         if until < view.now.t:
@@ -589,11 +591,13 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # claims that the fact never rises.
         if timing.interval_s is None and view.phase != "always":
             return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
-        # The pause counts from the start of the measurement or, in 'during', from the fault's effect if that
-        # is earlier. In the other phases, it may reach back to the start of the run, unless ``gain`` is set.
-        earliest = {"during": min(measured_from, view.effect()), "always": measured_from}.get(
-            view.phase, measured_from if self.gain else 0.0
-        )
+        # The earliest time from which the pause counts.
+        if view.phase == "during":
+            earliest = min(measured_from, view.effect())
+        elif view.phase == "always" or self.gain:
+            earliest = measured_from
+        else:
+            earliest = 0.0  # the start of the run
         # Small rises that ``gain`` allows do not end the pause.
         pause_start = series.times[0] if self.gain else series.unchanged_since()
         paused_s = view.now.t - max(earliest, pause_start)

@@ -87,7 +87,8 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         interval_s = self.interval.seconds(view.units)
         opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
         # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
-        since_previous_sample_s = view.now.t - view.memory.last_two_sample_times[0]
+        previous_sample_t, _ = view.memory.last_two_sample_times
+        since_previous_sample_s = view.now.t - previous_sample_t
         newly_due_from = due - view.sample_s - max(view.sample_s, since_previous_sample_s)
         # Also search one whole message interval, in case no message is newly due.
         since = max(opened, min(newly_due_from, due - interval_s))
@@ -100,10 +101,8 @@ class Propagates(NodePredicate, name="propagates", short="match"):
             return Evidence(pending=gap) if due - opened < interval_s else Evidence(gaps=(gap,))
         # All running nodes' logs must be complete: any node may be the origin of a message that reached no
         # other.
-        view_until_now, earliest = (
-            replace(view, until=view.now.t),
-            min(message.earliest for message in messages),
-        )
+        view_until_now = replace(view, until=view.now.t)
+        earliest = min(message.earliest for message in messages)
         watched = dict.fromkeys((*targets, *view.running()))
         unread = {
             node: log_problem
@@ -113,11 +112,13 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
         if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
-        has_deadline = view.phase in ("after", "before")  # a node that is still starting has not recovered
         deliveries = 0
         for message in messages:
+            # A node that was down is excused, unless the window has a deadline for its recovery.
             receivers = [
-                node for node in targets if has_deadline or not view.memory.was_down(node, message.latest)
+                node
+                for node in targets
+                if view.has_deadline or not view.memory.was_down(node, message.latest)
             ]
             timely, late = self._classify(view, message, receivers, unread)
             # A receiver that is neither certainly in time nor certainly late is counted both ways.

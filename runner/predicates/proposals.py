@@ -131,19 +131,17 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             period = chains.period(node, start, now, slot_s, slots)
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
-            else:
-                earlier = (
-                    chains.period(node, start, now, slot_s, slots, slots_back)
-                    for slots_back in range(1, slots_to_report)
-                )
-                failed = [
-                    candidate for candidate in (period, *earlier) if candidate and candidate.missed > allowed
-                ]
-                period = failed[0] if failed else period
-                nodes[node], max_missed = (
-                    self._outcome(period, slots, allowed),
-                    max(max_missed, period.missed),
-                )
+                continue
+            earlier = (
+                chains.period(node, start, now, slot_s, slots, slots_back)
+                for slots_back in range(1, slots_to_report)
+            )
+            failed = [
+                candidate for candidate in (period, *earlier) if candidate and candidate.missed > allowed
+            ]
+            reported = failed[0] if failed else period
+            nodes[node] = self._outcome(reported, slots, allowed)
+            max_missed = max(max_missed, reported.missed)
         return Evidence(
             summary=f"{max_missed} of the last {slots} slots were missed",
             nodes=nodes,

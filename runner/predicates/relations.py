@@ -46,7 +46,8 @@ def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     """
     if len(judged) != 1 or not evidence.nodes:
         return evidence
-    (target,), others = judged, dict(evidence.nodes)
+    (target,) = judged
+    others = dict(evidence.nodes)
     target_evidence = others.pop(target)
     if not others:
         return replace(evidence, pending=NO_COMPARISON)

@@ -107,7 +107,9 @@ class _NodeReorgs:
             if self.verified < self.tip < tip[0]:
                 self.unverified_since = min(self.unverified_since, t)
                 self.jumps.append((t, self.tip))
-            self.tip, self._top, self._tip_seen = tip[0], max(self._top, tip[0]), t
+            self.tip = tip[0]
+            self._top = max(self._top, self.tip)
+            self._tip_seen = t
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
         """Return the least and the greatest number of blocks that a reorg replaced.
@@ -115,20 +117,22 @@ class _NodeReorgs:
         The heights ``lowest`` to ``highest`` were certainly replaced. At most those above ``intact``, up to
         ``top``, were.
         """
-        least, most = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
+        least = reorg.highest - reorg.lowest + 1
+        most = reorg.top - reorg.intact
         if not self._empty:
             return least, most
         span = range(reorg.intact + 1, reorg.top + 1)
-        # Empty slots are not blocks, so find the heights that were seen with and without a block before the
-        # reorg. For speed, iterate over the smaller of the span and the known heights.
-        filled, empty = (
-            {
+
+        def seen_before_reorg(first_seen: Mapping[int, float]) -> set[int]:
+            candidates = span if most < len(first_seen) else first_seen  # the smaller one, for speed
+            return {
                 height
-                for height in (span if most < len(first_seen) else first_seen)
+                for height in candidates
                 if height in span and first_seen.get(height, inf) < reorg.noticed
             }
-            for first_seen in (self._filled, self._empty)
-        )
+
+        # Empty slots are not blocks.
+        filled, empty = seen_before_reorg(self._filled), seen_before_reorg(self._empty)
         least = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
         return least, max(least, most - len(empty - filled))
 
@@ -184,14 +188,13 @@ class _NodeReorgs:
         lower one on its own.
         """
         if height < reorg.lowest:
-            lower_is_buried, low, high, higher_seen_at = old.is_buried, height, reorg.lowest, reorg.after
+            low, high = height, reorg.lowest
+            lower_is_buried = old.is_buried
+            higher_seen_at = reorg.after
         else:
-            lower_is_buried, low, high, higher_seen_at = (
-                reorg.is_buried or reorg.lowest < reorg.highest,
-                reorg.highest,
-                height,
-                old.last_seen,
-            )
+            low, high = reorg.highest, height
+            lower_is_buried = reorg.is_buried or reorg.lowest < reorg.highest
+            higher_seen_at = old.last_seen
         between = (block for h, block in self._blocks.items() if low < h < high)
         return not lower_is_buried and any(
             block.digest != EMPTY and block.first_seen <= higher_seen_at for block in between
@@ -258,9 +261,10 @@ class Reorgs:
         # A jump is (time, former height) of an advance after which no earlier block was read again. Take the
         # latest one for which that re-read is overdue.
         old_jump_count = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
-        if old_jump_count and node_reorgs.jumps[old_jump_count - 1][0] >= since:
-            # The jump may have replaced the whole chain.
-            depths.append(Depth(0, node_reorgs.jumps[old_jump_count - 1][1]))
+        if old_jump_count:
+            jumped_at, former_height = node_reorgs.jumps[old_jump_count - 1]
+            if jumped_at >= since:
+                depths.append(Depth(0, former_height))  # the jump may have replaced the whole chain
         return deepest(*depths)
 
     def _catch_up(self) -> None:

@@ -113,11 +113,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         recipients = [node for node in running if node in load.streams]
         if not recipients:
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
-        # Evaluate as of the latest time for which all responses are recorded.
-        now = min(view.now.t, load.known_until(recipients))
-        # In a finished run, evaluate as of the workload's end, unless that was long ago.
-        if load.run_has_finished and now > load.stopped:
-            now = max(load.stopped, now - SILENT_S)
+        now = evaluation_time(load, recipients, view)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
         # Count only requests since the workload started, the window opened and the fault took effect.
@@ -237,6 +233,17 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return inf if usual_ms is None else max(self.latency * usual_ms, usual_ms + NOISE_MS)
 
 
+def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> float:
+    """Return the latest time, up to now, for which all responses of these nodes are recorded.
+
+    After the workload of a finished run has ended, return its end, unless that was long ago.
+    """
+    now = min(view.now.t, load.known_until(nodes))
+    if load.run_has_finished and now > load.stopped:
+        return max(load.stopped, now - SILENT_S)
+    return now
+
+
 def _gap(text: str, remedy: str) -> Evidence:
     """Return evidence that consists of one coverage gap."""
     return Evidence(gaps=(Gap(text, remedy),))
@@ -272,19 +279,24 @@ def _measure_baseline(load: WorkloadHistory, recipients: list[str], start: float
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
     """Return the nodes that were running at some time in the ``RECENT_S`` before ``t``."""
-    down, before = view.memory.down, t - RECENT_S
-    return [
-        node
-        for node in nodes
-        if not any(start <= before and (end is None or end >= t) for start, end in down.get(node, ()))
-    ]
+
+    def was_down_throughout(node: str) -> bool:
+        downtimes = view.memory.down.get(node, ())  # an end of None means that the node is still down
+        return any(start <= t - RECENT_S and (end is None or end >= t) for start, end in downtimes)
+
+    return [node for node in nodes if not was_down_throughout(node)]
 
 
 def _resumed_at(view: View, node: str) -> float:
     """Return the time at which a node came back from its last downtime, or -inf."""
-    spans = view.memory.down.get(node)
-    return (spans[-1][1] if spans else None) or -inf
+    downtimes = view.memory.down.get(node)
+    if not downtimes:
+        return -inf
+    _, resumed_at = downtimes[-1]
+    return resumed_at or -inf
 
 
 def _ms(ms: float) -> str:
-    return f"{ms / 1000:.3g} s" if ms >= 1000 else f"{ms:.2g} ms" if ms < 10 else f"{ms:.0f} ms"
+    if ms >= 1000:
+        return f"{ms / 1000:.3g} s"
+    return f"{ms:.2g} ms" if ms < 10 else f"{ms:.0f} ms"

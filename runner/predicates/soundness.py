@@ -85,12 +85,13 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
         node: gap for node, gap in observations.unobserved(view, needs.facts).items() if node in nodes
     }
     if needs.kind == "history":
-        return {
-            node: outcome
-            if outcome[0] is Observed.MISMATCH
-            else _uncovered(view, node, needs, unobserved.get(node)) or outcome
-            for node, outcome in nodes.items()
-        }
+        by_node = dict(nodes)
+        for node, (outcome, _) in nodes.items():
+            if outcome is Observed.MISMATCH:
+                continue
+            if gap := _uncovered(view, node, needs, unobserved.get(node)):
+                by_node[node] = gap
+        return by_node
     if needs.kind != "current":
         conclusive = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
         unobserved = {node: gap for node, gap in unobserved.items() if nodes[node][0] is not conclusive}
@@ -162,7 +163,8 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
         if not share.accepts(matching, total):
             nodes = {**nodes, **time_alignment.superseded(view, needs.facts[0], nodes.keys() - silent.keys())}
     counts = Counter(outcome for outcome, _ in nodes.values())
-    matching, examined = counts[Observed.MATCH], counts[Observed.MATCH] + counts[Observed.MISMATCH]
+    matching = counts[Observed.MATCH]
+    examined = matching + counts[Observed.MISMATCH]
     results = possible_results(share, matching, total - examined, total)
     # Two possible results mean that the unobserved nodes decide.
     if len(results) == 2 or not examined:

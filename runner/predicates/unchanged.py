@@ -59,19 +59,16 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         values = view.memory.values(self.fact, node, start)
         if not values:
             return view.lacks(node, self.fact)
-        baseline = values[0][1]
+        _, baseline = values[0]
         for t, value in values:
             if value != baseline:
                 return Observed.MISMATCH, f"{self.fact} changed from {baseline} to {value} at {view.at(t)}"
         for decrease in view.memory.decreases.get(self.fact, ()):
             if decrease.node == node and decrease.t > start:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
-        if (
-            start > view.since
-            and (earlier := view.memory.values(self.fact, node, view.since)[0][1]) != baseline
-        ):
-            return (
-                Observed.GAP,
-                f"{self.fact} changed from {earlier} to {baseline}, possibly before the window",
-            )
+        if start > view.since:
+            _, earlier = view.memory.values(self.fact, node, view.since)[0]
+            if earlier != baseline:
+                text = f"{self.fact} changed from {earlier} to {baseline}, possibly before the window"
+                return Observed.GAP, text
         return Observed.MATCH, f"{self.fact} stayed at {baseline}"

@@ -49,12 +49,13 @@ def over_selections(
     ):
         return finding
     nodes = list(dict.fromkeys(node for _, node in uncertain))
+    where, _ = uncertain[0]
     # If all uncertain nodes are only awaiting their first poll, it is too early for a result rather than a
     # gap.
     early = all(outcomes[key] is Observed.PENDING for key in uncertain)
     return Finding(
         Answer.UNKNOWN,
-        f"it is not known whether 'where: {uncertain[0][0]}' selects {names(nodes)}",
+        f"it is not known whether 'where: {where}' selects {names(nodes)}",
         neutral=early,
         early=early,
         remedy="make these nodes report the fact, or select the targets with 'of'",
@@ -89,9 +90,10 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
     for node in view.roster.select(targets, lambda _node, _bound: True):
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
-        outcome = (
-            unobserved[node][0] if running and node in unobserved else examine_fact(view, node, where)[0][0]
-        )
+        if running and node in unobserved:
+            outcome, _ = unobserved[node]
+        else:
+            (outcome, _), _ = examine_fact(view, node, where)
         if cumulative:
             outcome = _ever(view, node, where, outcome)
         # A stopped node whose outcome is uncertain stays a candidate only if it has reported some facts.

@@ -110,7 +110,9 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that a node lacks."""
         losses, total = missing(load), load.acknowledged
-        lost, counterexample, writes = count(losses.lost), "", losses.wrong or losses.lost
+        lost = count(losses.lost)
+        writes = losses.wrong or losses.lost  # a wrong value is reported first
+        counterexample = ""
         if lost:
             problem = "has another value at" if losses.wrong else "is missing at"
             counterexample = (
@@ -292,7 +294,8 @@ def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
 
 def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
-    not_yet_included, gap = missing(load).pending, Gap("nothing was acknowledged", rules.CHECK_SEND)
+    not_yet_included = missing(load).pending
+    gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
     if not_yet_included:
         text = (
             f"{describe_first_write(load, not_yet_included, view, 'may still be included at')}: "

@@ -23,7 +23,9 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
     index, _ = index_of(journal)
     # ``closed`` is the end of observation.
     until = index.closed if at is None else run_time(index, at)
-    history, last_observed, kinds = History(index, frozenset()), None, set(OBSERVED_GRAPHS)
+    history = History(index, frozenset())
+    kinds = set(OBSERVED_GRAPHS)
+    last_observed = None
     for event in journal:
         if event["event"] == "sample" and event["t"] > until:
             break

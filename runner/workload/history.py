@@ -199,7 +199,8 @@ class Stream:
 
         ``ms`` holds the latencies of consecutive requests, beginning with request number ``first``.
         """
-        first_slot, slots_per_request = (self.due(first) - since) / SLOT_S, self.every / SLOT_S
+        first_slot = (self.due(first) - since) / SLOT_S
+        slots_per_request = self.every / SLOT_S
         # Fast path: with a request in every slot and latencies below one slot, mark the whole range.
         if slots_per_request <= 1 and max(ms) < 1000 * SLOT_S:
             slots: Iterable[int] = range(

@@ -54,8 +54,10 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         if first >= stop:
             continue
         unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
-        acked, included_ms = stream.outcomes[first:stop].translate(_ACKNOWLEDGED), found_ms[first:stop]
-        limit_ms, interval_ms = (stream.due(first) - load.started_at + within_s) * 1000, stream.every * 1000
+        acked = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)
+        included_ms = found_ms[first:stop]
+        limit_ms = (stream.due(first) - load.started_at + within_s) * 1000  # the first write's deadline
+        interval_ms = stream.every * 1000
         # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
         # acknowledged writes. A write that was never found has the time 0, so it is subtracted.
         not_found = sum(compress(map((0).__eq__, included_ms), acked))

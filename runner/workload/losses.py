@@ -23,15 +23,19 @@ def missing(load: WorkloadHistory) -> MissingWrites:
 
 def _classify_missing(load: WorkloadHistory) -> MissingWrites:
     """Compare each running reader's read-back with the acknowledged writes, and classify what it lacks."""
-    lost, pending, wrong_values = (dict[str, dict[int, Bitset]]() for _ in range(3))
-    unread, empty = dict[str, str](), Bitset()
+    lost: dict[str, dict[int, Bitset]] = {}
+    pending: dict[str, dict[int, Bitset]] = {}
+    wrong_values: dict[str, dict[int, Bitset]] = {}
+    unread: dict[str, str] = {}
+    empty = Bitset()
     for reader in load.running_readers:
         result = (load.read_back or {}).get(reader, "its host did not report")
         if result is not True:
             unread[reader] = str(result or "not all writes could be read")
         read_back = load.node_read_backs.get(reader, NodeReadBack())
         for stream in load.streams.values():
-            absent, still_pending = stream.acknowledged - read_back.found.get(stream.number, empty), empty
+            absent = stream.acknowledged - read_back.found.get(stream.number, empty)
+            still_pending = empty
             wrong_value = absent & read_back.wrong.get(stream.number, empty)
             # After an incomplete read-back, only keys that the node explicitly reported missing count. After
             # a block scan, a missing write may still be waiting for inclusion.
@@ -79,17 +83,17 @@ def _pending_writes(
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:
     """Return how many blocks a write may take to be included: twice the median delay, plus a margin."""
-    return 2 * next(_delays_from_median(load), 0) + SPARE_BLOCKS
+    return 2 * _median_delay_blocks(load) + SPARE_BLOCKS
 
 
-def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
-    """Yield the inclusion delays, in blocks, in ascending order from the median on."""
-    # ``load.inclusion_delays`` is a histogram: delay in blocks → number of writes.
+def _median_delay_blocks(load: WorkloadHistory) -> int:
+    """Return the median of the histogram of inclusion delays; 0 if it is empty."""
     cumulative = 0
-    for delay_blocks in sorted(load.inclusion_delays):
-        cumulative += load.inclusion_delays[delay_blocks]
+    for delay_blocks, write_count in sorted(load.inclusion_delays.items()):
+        cumulative += write_count
         if 2 * cumulative >= load.inclusion_delays.total():
-            yield delay_blocks
+            return delay_blocks
+    return 0
 
 
 def _acknowledged_since(absent: Bitset, stream: Stream, since: float, timeout: float) -> Bitset:

@@ -60,26 +60,29 @@ class RegisterHistory:
 
         ``clock`` names the recording host, with its clock's offset to the run clock and that offset's error.
         """
-        recorded, operations = self._recorded.setdefault(stream, set()), []
+        recorded = self._recorded.setdefault(stream, set())
+        operations = []
         for number, kind, register_index, start_us, end_us, outcome, text in rows:
             if end_us < start_us:
                 raise ValueError(f"operation {number} of {node} ends before it starts")
             self.has_repeats |= number in recorded
             recorded.add(number)
-            key = self._keys.get(register_index) or self._keys.setdefault(
-                register_index, register_key(self.prefix, register_index)
-            )
+            key = self._keys.get(register_index)
+            if not key:
+                key = self._keys[register_index] = register_key(self.prefix, register_index)
             # ``text`` is the value that a read returned, or the value that a compare-and-set expected.
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
             # This is the self-test of compare-and-set. It passes only if every such request is rejected.
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
                 self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
-            times = start_us / 1e6, end_us / 1e6
-            operations.append(Operation(*times, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node))
+            start, end = start_us / 1e6, end_us / 1e6
+            operations.append(
+                Operation(start, end, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node)
+            )
             # Index the end times of served and of failed writes. A rejected compare-and-set is neither.
             if kind != READ and outcome != CONFLICT:
                 ends = self._write_ends.setdefault((node, outcome == OK), [])
-                insort(ends, times[1] + float(clock["offset_s"]))
+                insort(ends, end + float(clock["offset_s"]))
         self._batches.append(
             _Batch(clock["host"], float(clock["offset_s"]), float(clock["error_s"]), operations)
         )
