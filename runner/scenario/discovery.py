@@ -88,9 +88,9 @@ def read_discovered(
         group.members,
         use=None,
         layer=None,
-        made=with_observe(group, raw, loc, context),
+        validated=with_observe(group, raw, loc, context),
         named=fields.group is not None,
-        sure=bool(group.members),  # whether the members are known
+        members_known=bool(group.members),
     )
 
 

@@ -68,19 +68,19 @@ _KEYS = keys_of(ExpectationFields)
 
 @dataclass(frozen=True)
 class ParsedExpectation:
-    """A parsed expectation with its document path. ``made`` is None if it is invalid."""
+    """A parsed expectation with its document path. ``validated`` is None if it is invalid."""
 
     loc: Loc
     phase: Phase
     raw: Mapping[str, Any]
-    made: Expectation | None
+    validated: Expectation | None
 
 
 def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedExpectation | None:
     """Parse the expectation at ``loc``, and add problems to the context's report.
 
-    Return None if it has no phase. If it is invalid in another way, the result's ``made`` may be None. Its
-    name is empty unless the scenario specifies one. ``line`` is its line in the scenario file.
+    Return None if it has no phase. If it is invalid in another way, the result's ``validated`` may be None.
+    Its name is empty unless the scenario specifies one. ``line`` is its line in the scenario file.
     """
     if not isinstance(raw, dict):
         context.report.add(
@@ -187,25 +187,25 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
 
 
 def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectation, ...]:
-    """Return the valid expectations, with default names such as ``after split 2`` filled in.
-
-    ``made`` is the parsed expectation, or None if it is invalid, and ``made.of`` is the step that it refers
-    to.
-    """
+    """Return the valid expectations, with default names such as ``after split 2`` filled in."""
     from dataclasses import replace
 
-    taken = {other.made.name for other in expectations if other.made is not None and other.made.name}
+    taken = {
+        other.validated.name for other in expectations if other.validated is not None and other.validated.name
+    }
     named = []
     for parsed in expectations:
-        if parsed.made is None:
+        if parsed.validated is None:
             continue
-        name = parsed.made.name or f"{parsed.phase} {parsed.made.of}".strip()
-        number = 2
-        base = name
-        while not parsed.made.name and name in taken:
-            name, number = f"{base} {number}", number + 1
+        name = parsed.validated.name
+        if not name:
+            name = default_name = f"{parsed.phase} {parsed.validated.of}".strip()
+            number = 2
+            while name in taken:
+                name = f"{default_name} {number}"
+                number += 1
         taken.add(name)
-        named.append(replace(parsed.made, name=name))
+        named.append(replace(parsed.validated, name=name))
     return tuple(named)
 
 

@@ -185,11 +185,10 @@ def explain(topic: str) -> dict[str, Any]:
         "devnet",
     ]
     if topic not in all_topics:
-        if (
-            plugin_problem := predicate_classes.problem(topic)
-            or fault_classes.problem(topic)
-            or INSTALLED.problem(topic)
-        ):
+        plugin_problem = (
+            predicate_classes.problem(topic) or fault_classes.problem(topic) or INSTALLED.problem(topic)
+        )
+        if plugin_problem:
             raise UnknownTopic(plugin_problem)
         # Try a synonym, and then a topic that has a field of this name.
         topic = topic_for(topic) or _topic_of_field(topic) or topic
@@ -257,7 +256,7 @@ def _describe_preset(name: str) -> dict[str, Any]:
         "source": spec.source,
         "tried": spec.tried,
         "ran_against": spec.ran_against,
-        "facts": sorted(facts_of(spec.asks)),
+        "facts": sorted(facts_of(spec.queries)),
         "text": spec.text,
     }
 

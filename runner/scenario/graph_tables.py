@@ -138,9 +138,8 @@ def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
     if rows and all(len(cells) > 2 for cells in rows):
         # Lines of the form "SOURCE RELATION TARGET", in which a few words recur in the middle column.
         first, middle, last = ({cells[column] for cells in rows} for column in range(3))
-        is_relation = middle.isdisjoint(first | last) and {_cell_kind(cell, names) for cell in middle} == {
-            "text"
-        }
+        middle_kinds = {_cell_kind(cell, names) for cell in middle}
+        is_relation = middle.isdisjoint(first | last) and middle_kinds == {"text"}
         if is_relation and len(middle) < len(rows) and not first.isdisjoint(last):
             return "the second column looks like a relation, as in SIF; to name the columns"
     return ""
@@ -170,10 +169,12 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     extra_cells = {cell for row in rows for cell in row.cells[2:]}
     has_unique_first_cells = len(neighbours_by_vertex) == len(rows)
     is_ragged = len({len(row.cells) for row in rows}) > 1
-    # The extra cells are neighbours if one names a node, or if row lengths vary and each vertex has one row.
-    if not extra_cells.isdisjoint(names) or (
-        has_unique_first_cells and is_ragged and neighbours_by_vertex.keys() >= endpoints | extra_cells
-    ):
+    if not extra_cells.isdisjoint(names):  # a node name is a neighbour, not a weight
+        return True
+    each_vertex_has_one_row = (
+        has_unique_first_cells and neighbours_by_vertex.keys() >= endpoints | extra_cells
+    )
+    if is_ragged and each_vertex_has_one_row:
         return True
     # Neighbours must be of the same kind as the vertices, such as integers.
     extra_kinds = {_cell_kind(cell, names) for cell in extra_cells}
@@ -191,7 +192,8 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     if all((b, a) in pairs for a, b in pairs):
         return True
     # As a last resort, choose the reading that gives as many vertices as there are nodes.
-    fits_lists, fits_edges = len(endpoints | extra_cells) == len(names), len(endpoints) == len(names)
+    fits_lists = len(endpoints | extra_cells) == len(names)
+    fits_edges = len(endpoints) == len(names)
     if fits_lists == fits_edges:
         raise ValueError(
             f"cannot tell whether the third column of the file has neighbours or weights: {_NAME_COLUMNS}, "

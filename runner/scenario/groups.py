@@ -112,26 +112,23 @@ class GroupFields(Values):
 
 @dataclass(frozen=True)
 class ParsedGroup:
-    """A parsed group with its name and members, if known. ``made`` is None if it is invalid."""
+    """A parsed group with its name and members, if known. ``validated`` is None if it is invalid."""
 
     loc: Loc
     name: str
     members: tuple[str, ...]
     use: str | None
     layer: Duration | None
-    made: Group | None
+    validated: Group | None
     named: bool = True
-    sure: bool = True
+    members_known: bool = True
     """Whether ``members`` is reliable. False if a field that determines it is invalid."""
 
 
 def read_groups(
     raw: Any, loc: Loc, read: Callable[[Any, Loc], ParsedGroup | None], context: Context
 ) -> tuple[tuple[ParsedGroup, ...], bool]:
-    """Parse each group with ``read``. Return the groups and whether all their members are known.
-
-    A group's ``sure`` says whether its members are known, and ``made`` is None if it is invalid.
-    """
+    """Parse each group with ``read``. Return the groups and whether all their members are known."""
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
             loc,
@@ -141,11 +138,12 @@ def read_groups(
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'nodes' is empty: define at least one group")
     groups: list[ParsedGroup] = []
-    complete, total = raw is not None, 0
+    complete = raw is not None
+    total = 0
     for index, raw_group in enumerate(ensure_list(raw)):
         group_loc = (*loc, index) if isinstance(raw, list) else loc
         group = read(raw_group, group_loc)
-        if group is None or not group.sure:
+        if group is None or not group.members_known:
             complete = False
         if group is not None:
             total += len(group.members)
@@ -157,11 +155,8 @@ def read_groups(
                 return tuple(groups), False
             groups.append(group)
             _check_helper(group, raw_group, context)
-    if (
-        groups
-        and len(groups) == len(ensure_list(raw))
-        and all(parsed.made and parsed.made.helper for parsed in groups)
-    ):
+    all_are_parsed = groups and len(groups) == len(ensure_list(raw))
+    if all_are_parsed and all(parsed.validated and parsed.validated.helper for parsed in groups):
         text = "every group is a helper: remove 'helper' from the nodes under test"
         context.report.add((*groups[0].loc, "helper"), text, key=True)
         complete = False
@@ -169,11 +164,8 @@ def read_groups(
 
 
 def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:
-    """Report a helper group that has no name, or that has a stake.
-
-    ``group.made`` is the parsed group, or None if it is invalid.
-    """
-    if group.made is None or not group.made.helper:
+    """Report a helper group that has no name, or that has a stake."""
+    if group.validated is None or not group.validated.helper:
         return
     if "group" not in raw:
         context.report.add((*group.loc, "helper"), "a helper is selected only by name: add 'group'", key=True)
@@ -196,31 +188,9 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     # A missing or unknown driver is assumed to start its nodes.
     starts_nodes = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
     rejected_keys = reject_attach_keys(raw, loc, context) if starts_nodes else set()
-    # Commands and paths keep their source text, such as 1.10. ``observe`` is parsed separately below.
-    verbatim = restore_source_text(
-        {
-            field_name: value
-            for field_name, value in raw.items()
-            if field_name not in {*rejected_keys, "observe"}
-        },
-        loc,
-        _VERBATIM_KEYS,
-        context,
-    )
-    if isinstance(verbatim.get("find"), dict):
-        verbatim["find"] = restore_source_text(
-            verbatim["find"], (*loc, "find"), tuple(FindFields.model_fields), context
-        )
-    if isinstance(verbatim.get("ready"), dict):
-        verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
-    if isinstance(verbatim.get("versions"), dict):
-        versions_loc = (*loc, "versions")
-        verbatim["versions"] = {
-            name: restore_source_text(version, (*versions_loc, name), ("run", "env"), context)
-            if isinstance(version, dict)
-            else version
-            for name, version in verbatim["versions"].items()
-        }
+    # ``observe`` is parsed separately below.
+    own_fields = {key: value for key, value in raw.items() if key not in {*rejected_keys, "observe"}}
+    verbatim = _with_source_text(own_fields, loc, context)
     fields = validate_model(GroupFields, verbatim, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
@@ -249,23 +219,40 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
                 context.report.add((*loc, key), text)
     group = _build_group(fields, verbatim, loc, members, hosts, context)
     group = with_observe(group, raw, loc, context)
-    # The node names are reliable only if each key that determines them is valid or absent, and not misspelt.
-    are_members_known = all(
-        (key not in raw and not misspelt(key, raw, keys_of(GroupFields)))
-        or (key in raw and getattr(fields, key) is not None)
-        for key in ("group", "names", "count")
-    )
-    named = fields.group is not None
     return ParsedGroup(
         loc,
         name=fields.group or "nodes",
         members=members,
         use=fields.use,
         layer=fields.layer,
-        made=group,
-        named=named,
-        sure=are_members_known,
+        validated=group,
+        named=fields.group is not None,
+        members_known=_are_members_known(fields, raw),
     )
+
+
+def _are_members_known(fields: GroupFields, raw: Mapping[str, Any]) -> bool:
+    """Return whether each key that determines the node names is either valid, or absent and not misspelt."""
+    return all(
+        getattr(fields, key) is not None if key in raw else not misspelt(key, raw, keys_of(GroupFields))
+        for key in ("group", "names", "count")
+    )
+
+
+def _with_source_text(raw: dict[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
+    """Return a group's fields with commands and paths as written, such as 1.10, which YAML reads as 1.1."""
+    verbatim = restore_source_text(raw, loc, _VERBATIM_KEYS, context)
+    for key, text_keys in (("find", tuple(FindFields.model_fields)), ("ready", ("http", "log"))):
+        if isinstance(verbatim.get(key), dict):
+            verbatim[key] = restore_source_text(verbatim[key], (*loc, key), text_keys, context)
+    if isinstance(verbatim.get("versions"), dict):
+        verbatim["versions"] = {
+            name: restore_source_text(version, (*loc, "versions", name), ("run", "env"), context)
+            if isinstance(version, dict)
+            else version
+            for name, version in verbatim["versions"].items()
+        }
+    return verbatim
 
 
 def with_observe(made: Group | None, raw: Mapping[str, Any], loc: Loc, context: Context) -> Group | None:
@@ -328,6 +315,11 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
             )
     first_version = initial_version(fields.version, fields.use)
     check_versions(fields.versions, first_version, fields.use, loc, context)
+    _check_bugs(fields, raw, loc, context)
+
+
+def _check_bugs(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+    """Check a group's ``bugs_path`` or, without one, the bug names of the group and its versions."""
     folder = bugs_folder(fields.bugs_path, loc, context)
     if folder is not None and not folder.is_dir():
         context.report.add((*loc, "bugs_path"), f"'{fields.bugs_path}' is not a folder")

@@ -214,24 +214,27 @@ def _strip_noise(node: Any) -> Any:
     result = {}
     for name, value in node.items():
         # The root, which has ``$defs``, keeps its title.
-        if (name == "title" and isinstance(value, str) and "$defs" not in node) or (
-            name == "default" and value is None
-        ):
+        is_generated_title = name == "title" and isinstance(value, str) and "$defs" not in node
+        is_null_default = name == "default" and value is None
+        if is_generated_title or is_null_default:
             continue
         if name == "properties" and isinstance(value, dict):
             # These keys are field names, so a field called "title" or "default" must stay.
             result[name] = {key: _strip_noise(child) for key, child in value.items()}
             continue
         result[name] = _strip_noise(value)
-    alternatives = result.get("anyOf")
-    if isinstance(alternatives, list):
-        non_null = [alternative for alternative in alternatives if alternative != {"type": "null"}]
-        if len(non_null) == 1 and len(non_null) < len(alternatives):
-            del result["anyOf"]
-            result = {**non_null[0], **result}
-        else:
-            result["anyOf"] = non_null
-    return result
+    return _without_null_alternative(result)
+
+
+def _without_null_alternative(schema: dict[str, Any]) -> dict[str, Any]:
+    """Remove null from a schema's ``anyOf``. If that leaves one alternative, inline it."""
+    alternatives = schema.get("anyOf")
+    if not isinstance(alternatives, list):
+        return schema
+    non_null = [alternative for alternative in alternatives if alternative != {"type": "null"}]
+    if len(non_null) == 1 and len(alternatives) > 1:
+        return {**non_null[0], **{key: value for key, value in schema.items() if key != "anyOf"}}
+    return {**schema, "anyOf": non_null}
 
 
 def _with_parameters(node: Any) -> Any:

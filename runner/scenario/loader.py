@@ -111,11 +111,10 @@ def _read_source(
     """Return the input bytes, the file name shown in problems, and the base of relative paths."""
     if isinstance(source, Mapping):
         source = json.dumps(source)
-    # A one-line string that is not a JSON mapping is a path.
-    if isinstance(source, str) and not (
-        "\n" in source or source.lstrip().startswith("{") or not source.strip()
-    ):
-        source = Path(source)
+    if isinstance(source, str):
+        is_content = "\n" in source or source.lstrip().startswith("{") or not source.strip()
+        if not is_content:
+            source = Path(source)
     if isinstance(source, Path):
         shown_as = file or str(source)
         return overrides.read_file(source, shown_as, problems), shown_as, source.parent

@@ -60,8 +60,7 @@ def collect_names(
 ) -> Names:
     """Collect node and group names, and report collisions.
 
-    ``complete`` means that all nodes are known. A group's ``made`` is None if it is invalid, and has ``find``
-    if its nodes already exist.
+    ``complete`` means that all nodes are known. A group has ``find`` if its nodes already exist.
     """
     names = Names(units=units, complete=complete)
     kind_by_name: dict[str, str] = {}
@@ -77,7 +76,7 @@ def collect_names(
             for member in group.members
             if member in kind_by_name and not (group.named and member == group.name)
         ]
-        if clashes and group.made is not None and group.made.find:
+        if clashes and group.validated is not None and group.validated.find:
             _report_duplicate(clashes[0], kind_by_name[clashes[0]], (*group.loc, "find"), context)
         elif clashes:
             others = f" and {len(clashes) - 1} more" if len(clashes) > 1 else ""
@@ -92,7 +91,7 @@ def collect_names(
     names.groups = by_group
     names.nodes = frozenset(member for members in by_group.values() for member in members)
     names.zones = frozenset(
-        zone for group in groups if group.made is not None for zone in group.made.zones if zone
+        zone for group in groups if group.validated is not None for zone in group.validated.zones if zone
     )
     return names
 
@@ -191,13 +190,11 @@ def _check_target(mention: Mention, names: Names, context: Context) -> None:
             context.report.add(mention.loc, f"no node's name begins with '{selector[:-1]}'")
     elif selector.split(".")[0] in names.steps:
         _check_step_target(selector, mention, names, context)
-    elif selector in ("rest", "faults"):
-        context.report.add(
-            mention.loc,
-            f"'{selector}' alone is not a set of nodes: write STEP.{selector} for a step that has that side"
-            if selector == "rest"
-            else "'faults' is not a set of nodes: name the step",
-        )
+    elif selector == "rest":
+        text = "'rest' alone is not a set of nodes: write STEP.rest for a step that has that side"
+        context.report.add(mention.loc, text)
+    elif selector == "faults":
+        context.report.add(mention.loc, "'faults' is not a set of nodes: name the step")
     elif names.complete:
         context.report.add(
             mention.loc, f"there is no node, group or step '{selector}'{_name_hint(selector, names)}"
@@ -353,10 +350,10 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
         )
 
 
-def check_definitions(context: Context, *, whole: bool = True) -> None:
+def check_definitions(context: Context, *, report_unused: bool = True) -> None:
     """Report ``define`` names that are invalid, unused, or taken by a predicate or fact.
 
-    Unused definitions are allowed if ``whole`` is False, because parts of the document may have been removed.
+    Turn ``report_unused`` off if parts of the document may have been removed.
     """
     for name in context.defined:
         definition_loc = ("define", name)
@@ -371,5 +368,5 @@ def check_definitions(context: Context, *, whole: bool = True) -> None:
             context.report.add(definition_loc, f"'{name}' is already the name of a predicate", key=True)
         elif name in (context.facts or ()) or name in COUNT_FACTS | TIME_FACTS:
             context.report.add(definition_loc, f"'{name}' is already the name of a fact", key=True)
-        elif whole and name not in context.used_definitions:
+        elif report_unused and name not in context.used_definitions:
             context.report.add(definition_loc, f"'{name}' is defined and never used", key=True)

@@ -76,7 +76,7 @@ class ParsedNetwork:
 def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     """Parse the network at ``loc`` as far as possible, and add problems to the context's report.
 
-    The result has a ``Network`` only if all groups are valid (``made``), and their nodes are known or will be
+    The result has a ``Network`` only if all groups are valid, and their nodes are known or will be
     discovered.
     """
     if not isinstance(raw, dict):
@@ -118,13 +118,10 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     if group_model is not None:
         discovery.check_groups(groups, context)
     complete = driver in DRIVERS and all_read and bool(groups)
-    network = None
     will_be_discovered = group_model is not None and bool(groups)
-    if (
-        (complete or will_be_discovered)
-        and observe is not None
-        and all(group.made is not None for group in groups)
-    ):
+    all_groups_are_valid = all(group.validated is not None for group in groups)
+    network = None
+    if (complete or will_be_discovered) and observe is not None and all_groups_are_valid:
         node_groups = members(groups)
         network = Network(
             driver or "",
@@ -252,27 +249,29 @@ def _read_observers(
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
     """Return the network's queries and the available facts. Either is None if unknown.
 
-    ``group.made`` is a parsed group, or None if it is invalid. Without any query, only the facts that the
-    kernel shows are available, unless the devnet's own observer applies.
+    Without any query, only the facts that the kernel shows are available, unless the devnet's own observer
+    applies.
     """
     # Queries without ports use those of the first group that declares any and is not a helper.
     ports = next(
         (
-            dict(group.made.ports)
+            dict(group.validated.ports)
             for group in groups
-            if group.made and group.made.ports and not group.made.helper
+            if group.validated and group.validated.ports and not group.validated.helper
         ),
         {},
     )
     queries = () if raw is None else read_observe(raw, loc, ports, context)
     per_group = [
-        group.made.observe for group in groups if group.made is not None and group.made.observe is not None
+        group.validated.observe
+        for group in groups
+        if group.validated is not None and group.validated.observe is not None
     ]
     if queries is None:
         return None, None
     built_in = raw is None and any(group.use == "devnet" for group in groups)
     if not (queries or per_group or built_in):
-        return (), KERNEL_FACTS if driver in DRIVERS else None
+        return (), (KERNEL_FACTS if driver in DRIVERS else None)
     all_queries = [
         *queries,
         *(query for group_queries in per_group for query in group_queries),
@@ -296,7 +295,7 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
         context.report.add((*loc, "idle"), f"'idle' must be a time of at least 1s, not {udp.idle}")
     declared = sorted({name for group in members(groups) for name in group.ports})
     for index, port in enumerate(udp.ports or ()):
-        if isinstance(port, str) and port not in declared and all(group.made for group in groups):
+        if isinstance(port, str) and port not in declared and all(group.validated for group in groups):
             context.report.add(
                 (*loc, "ports", index), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"
             )
@@ -316,4 +315,4 @@ def _read_quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
 
 def members(groups: tuple[ParsedGroup, ...]) -> tuple[Group, ...]:
     """Return the network's node groups that parsed without errors."""
-    return tuple(group.made for group in groups if group.made is not None)
+    return tuple(group.validated for group in groups if group.validated is not None)

@@ -98,7 +98,8 @@ def _variable_problem(
     participants, which can be used as ``$GROUP.VARIABLE``.
     """
     for match in _TOKEN.finditer(text):
-        tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
+        tree = arithmetic.parse(match["arithmetic"] or "")
+        name = match["name"]
         if tree is not None:
             try:
                 arithmetic.evaluate(tree, values)

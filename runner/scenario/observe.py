@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from pydantic import BeforeValidator
 
 import runner.observers
-from faults.fields import as_list
+from faults.fields import Duration, as_list
 from runner.networks.config import SecretFields
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
@@ -52,7 +52,7 @@ class Preset:
     about: str
     source: str
     tried: str
-    asks: tuple[Observe, ...]
+    queries: tuple[Observe, ...]
     text: str
     ran_against: str = ""
     """The real programs and versions that the preset has queried; empty if none."""
@@ -67,30 +67,33 @@ def read_observe(
     """
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
+
+    def item_loc(index: int) -> Loc:
+        return (*loc, index) if isinstance(raw, list) else loc
+
     parsed = [
-        _read_item(item, (*loc, index) if isinstance(raw, list) else loc, ports, context)
-        for index, item in enumerate(ensure_list(raw))
+        _read_item(item, item_loc(index), ports, context) for index, item in enumerate(ensure_list(raw))
     ]
+    all_are_valid = None not in parsed
     all_queries = _with_layer(
         tuple(query for queries in parsed for query in queries or ()), ensure_list(raw), loc, context
     )
-    # An invalid item (None) may have provided a fact, so check fact parameters only if all items are valid.
-    if None not in parsed:
+    # An invalid item may have provided a fact, so check fact parameters only if all items are valid.
+    if all_are_valid:
         for index, queries in enumerate(parsed):
             earlier = [query for previous in parsed[:index] for query in previous or ()]
-            item_loc = (*loc, index) if isinstance(raw, list) else loc
-            _check_fact_parameters(queries or (), earlier, item_loc, context)
+            _check_fact_parameters(queries or (), earlier, item_loc(index), context)
     context.graphs |= graphs_of(all_queries)
-    if all_queries and all_queries[0].is_derived and None not in parsed:
+    if all_are_valid and all_queries and all_queries[0].is_derived:
         text = (
             f"the first item of 'observe' must be a query ({', '.join(QUERY_KINDS)}): "
             f"an item with only 'facts' "
             "derives them from earlier queries"
         )
-        context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
+        context.report.add(item_loc(0), text)
     if not context.plugins.is_resolved:  # a run's stored scenario must stay readable
         _check_one_chain(ensure_list(raw), loc, context)
-    return None if None in parsed or not parsed else all_queries
+    return all_queries if parsed and all_are_valid else None
 
 
 def _with_layer(
@@ -120,8 +123,8 @@ def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
     first_preset = ""
     for index, item in enumerate(items):
         use = item.get("use") if isinstance(item, dict) else item
-        # Only bundled presets whose queries (``asks``) report ``head`` as a block can conflict.
-        if use not in presets() or "head" not in points_in(preset(use).asks):
+        # Only bundled presets whose queries report ``head`` as a block can conflict.
+        if use not in presets() or "head" not in points_in(preset(use).queries):
             continue
         first_preset = first_preset or use
         # The part before a '-' names the program, and a suffix another of its APIs: spacemesh-grpc.
@@ -259,7 +262,8 @@ def _read_preset_item(
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
-    use, use_loc = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
+    use = str(fields.use)
+    use_loc = (*loc, "use") if isinstance(raw, dict) else loc
     queries = _preset_queries(use, use_loc, context)
     if queries is None:
         return None
@@ -275,10 +279,10 @@ def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...]
     if use in _builtin_observers():
         return (Observe(use),)
     if use in presets():
-        return preset(use).asks
+        return preset(use).queries
     if is_external(use, context):
         external = read_external(use, loc, context, parse_preset)
-        return external.asks if external else None
+        return external.queries if external else None
     known_presets = sorted([*_builtin_observers(), *presets(), *INSTALLED])
     message = (
         f"'{use}' is not a known observer ({', '.join(known_presets)}){spelling_hint(use, known_presets)}"
@@ -287,43 +291,45 @@ def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...]
     return None
 
 
-def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> Observe:
-    """Return one query of a preset with the scenario's overrides, such as ports and credentials.
-
-    ``ask`` is that query, ``asks`` are all of the preset's queries, and ``given`` holds the overrides. An
-    ``every`` in clock time can only lengthen an interval that the query gives in clock time.
-    """
-    ports: Mapping[str, int] = given.ports
-    port_name = next(iter(ask.ports), None)  # a query is sent to its first port
-    if port_name is not None:
-        preset_has_one_port = len({next(iter(query.ports), port_name) for query in asks}) == 1
-        if port_name in given.ports:
-            ports = {port_name: given.ports[port_name]}
-        elif not (given.ports and preset_has_one_port):
-            # A port with another name replaces the preset's only if the preset uses a single port.
-            ports = ask.ports
-    every = ask.every
-    if given.every and (
-        every is None
-        or every.is_protocol
-        or given.every.is_protocol
-        or every.seconds() < given.every.seconds()
-    ):
-        every = given.every
+def apply_overrides(query: Observe, preset_queries: Collection[Observe], overrides: Observe) -> Observe:
+    """Return one query of a preset with the scenario's overrides, such as ports and credentials."""
     return replace(
-        ask,
-        ports=dict(ports),
-        every=every,
-        timeout=given.timeout or ask.timeout,
-        at_address=ask.at_address or given.at_address,
-        headers={**ask.headers, **given.headers},
-        tls=given.tls or ask.tls,
-        descriptors=given.descriptors or ask.descriptors,
-        login=given.login or ask.login,
-        token=given.token or ask.token,
-        env={**ask.env, **given.env},
-        random=(*ask.random, *given.random),
+        query,
+        ports=dict(_overridden_ports(query, preset_queries, overrides.ports)),
+        every=_overridden_interval(query.every, overrides.every),
+        timeout=overrides.timeout or query.timeout,
+        at_address=query.at_address or overrides.at_address,
+        headers={**query.headers, **overrides.headers},
+        tls=overrides.tls or query.tls,
+        descriptors=overrides.descriptors or query.descriptors,
+        login=overrides.login or query.login,
+        token=overrides.token or query.token,
+        env={**query.env, **overrides.env},
+        random=(*query.random, *overrides.random),
     )
+
+
+def _overridden_ports(
+    query: Observe, preset_queries: Collection[Observe], ports: Mapping[str, int]
+) -> Mapping[str, int]:
+    """Return the ports of a preset's query, given the ``ports`` that the scenario declares."""
+    port_name = next(iter(query.ports), None)  # a query is sent to its first port
+    if port_name is None:
+        return ports
+    if port_name in ports:
+        return {port_name: ports[port_name]}
+    # A port with another name replaces the preset's only if the preset uses a single port.
+    preset_has_one_port = len({next(iter(other.ports), port_name) for other in preset_queries}) == 1
+    return ports if ports and preset_has_one_port else query.ports
+
+
+def _overridden_interval(interval: Duration | None, override: Duration | None) -> Duration | None:
+    """Return a query's polling interval. If both are in clock time, the override can only lengthen it."""
+    if not override:
+        return interval
+    if interval is None or interval.is_protocol or override.is_protocol:
+        return override
+    return override if interval.seconds() < override.seconds() else interval
 
 
 def _builtin_observers() -> Mapping[str, Any]:
@@ -367,33 +373,33 @@ def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     return (DEVNET,) if group.use == "devnet" else ()
 
 
-def facts_of(asks: Iterable[Observe]) -> frozenset[str]:
-    """Return all facts that the queries ``asks`` can produce, except peer lists and node IDs.
+def facts_of(queries: Iterable[Observe]) -> frozenset[str]:
+    """Return all facts that the queries can produce, except peer lists and node IDs.
 
     A query with ``use`` takes its facts from the built-in observer of that name.
     """
     return frozenset(
         fact
-        for query in asks
+        for query in queries
         for fact in (_builtin_observers()[query.use].facts if query.use else query.facts)
         if not is_peer_fact(fact)
     )
 
 
-def graphs_of(asks: Iterable[Observe]) -> frozenset[str]:
+def graphs_of(queries: Iterable[Observe]) -> frozenset[str]:
     """Return the names of the graphs that the queries report."""
     return frozenset(
-        fact.removeprefix(PREFIX) for query in asks for fact in query.facts if fact.startswith(PREFIX)
+        fact.removeprefix(PREFIX) for query in queries for fact in query.facts if fact.startswith(PREFIX)
     )
 
 
-def points_in(asks: Iterable[Observe]) -> frozenset[str]:
-    """Return the facts of the queries ``asks`` that are points (a block's height and hash).
+def points_in(queries: Iterable[Observe]) -> frozenset[str]:
+    """Return the facts of the queries that are points (a block's height and hash).
 
     A query with ``use`` takes its facts from the built-in observer of that name.
     """
     return frozenset(
         fact
-        for query in asks
+        for query in queries
         for fact in (_builtin_observers()[query.use].points if query.use else points_of(query.facts))
     )

@@ -241,7 +241,7 @@ def facts_of(fields: ObserveFields, raw: Mapping[str, Any]) -> dict[str, Any]:
 
 def check(
     fields: ObserveFields,
-    way: str,
+    kind: str,
     raw: Mapping[str, Any],
     loc: Loc,
     ports: Mapping[str, int],
@@ -251,7 +251,7 @@ def check(
 ) -> None:
     """Check the fields of one query against each other.
 
-    ``way`` is the query's kind, one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports.
+    ``kind`` is one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports.
 
     ``needs_facts`` is False for a ``request`` step, which follows the same rules but reads no facts.
     """
@@ -261,32 +261,32 @@ def check(
 
     # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
     other_kinds = [
-        kind for kind in QUERY_KINDS if kind in raw and kind != way and not (way == "rpc" and kind == "http")
+        other for other in QUERY_KINDS if other in raw and other != kind and (kind, other) != ("rpc", "http")
     ]
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
     for other in other_kinds:
-        report(f"'{way}' and '{other}' cannot be combined in one query: {remedy}", other)
+        report(f"'{kind}' and '{other}' cannot be combined in one query: {remedy}", other)
     for key, kinds in _KINDS_BY_KEY.items():
-        if key in raw and way not in kinds and key not in other_kinds:
-            report(f"'{key}' cannot be used with '{way}', only with {' or '.join(kinds)}", key)
-    _check_graphs(fields, way, report)
-    if way != "log":  # a log query's facts come from its pattern instead
+        if key in raw and kind not in kinds and key not in other_kinds:
+            report(f"'{key}' cannot be used with '{kind}', only with {' or '.join(kinds)}", key)
+    _check_graphs(fields, kind, report)
+    if kind != "log":  # a log query's facts come from its pattern instead
         for fact in fields.units or ():
             if fact not in (fields.facts or ()):
                 text = f"'{fact}' is not a fact of this query: declare its unit beside its definition"
                 report(text, "units", fact)
-    if needs_facts and way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
+    if needs_facts and kind != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         report(
-            f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
+            f"'{kind}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[kind]}",
             key=False,
         )
-    if way not in ("log", "command") and not (raw.get("ports") or ports):
-        report(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
-    if way == "log":
+    if kind not in ("log", "command") and not (raw.get("ports") or ports):
+        report(f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
+    if kind == "log":
         _check_pattern(fields.log or "", report)
-    if way == "grpc":
+    if kind == "grpc":
         _check_grpc(fields, report)
-    if way == "prometheus":
+    if kind == "prometheus":
         _check_series(fields.facts or {}, report)
     request_parts = [fields.http, fields.post, fields.params, fields.command]
     if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
@@ -294,7 +294,7 @@ def check(
             f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "
             f"height and hash, such as head: [{QUERIED_HEIGHT}, "
             "hash]",
-            way,
+            kind,
         )
     check_headers(fields, report)
 

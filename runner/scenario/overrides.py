@@ -225,7 +225,8 @@ def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> L
         parent_path = ".".join(parts[:depth]) or "the scenario"
         if isinstance(current, list):
             # The index after the last item appends an item, so it is valid only at the end of the path.
-            if not part.isdigit() or int(part) > len(current) or (int(part) == len(current) and not is_last):
+            max_index = len(current) if is_last else len(current) - 1
+            if not part.isdigit() or int(part) > max_index:
                 valid_range = f"0 to {len(current) - 1}" if current else "none"
                 assembly.problem(
                     position, f"'{parent_path}' is a list: '{part}' is not a valid index ({valid_range})"
@@ -245,27 +246,26 @@ def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> L
     return loc
 
 
-def parameters_of(whole: Assembly, given: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Position]]:
-    """Return the parameter values, with ``--param`` overrides applied, and their source positions.
-
-    ``whole`` is the assembled scenario document, and ``given`` has the ``--param`` values by name.
-    """
-    data = whole.document.data
+def parameters_of(
+    assembly: Assembly, overrides: Mapping[str, Any]
+) -> tuple[dict[str, Any], dict[str, Position]]:
+    """Return the parameter values, with the ``--param`` overrides applied, and their source positions."""
+    data = assembly.document.data
     raw = data.get("parameters") if isinstance(data, dict) else None
     values = dict(raw) if isinstance(raw, dict) else {}
-    positions = {name: whole.document.where(("parameters", name)) for name in values}
-    for name, text in given.items():
+    positions = {name: assembly.document.where(("parameters", name)) for name in values}
+    for name, text in overrides.items():
         option = f"--param {name}"
         if name not in values:
-            whole.problem(
+            assembly.problem(
                 Position(option), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )
             continue
         if isinstance(text, str):
             parsed = value_of(text, option)
-            whole.document.problems.extend(parsed.problems)
+            assembly.document.problems.extend(parsed.problems)
             if parsed.data is None and not parsed.problems:
-                whole.problem(Position(option), "no value: write NAME=VALUE")
+                assembly.problem(Position(option), "no value: write NAME=VALUE")
             text = parsed.data
         if text is not None:
             values[name], positions[name] = text, Position(option)

@@ -205,34 +205,27 @@ class Substitution:
             self.used.add(parameter)
             self.came_from[loc] = parameter
             value_text = self._source_text(parameter) if self._within_expansion_limit(parameter, loc) else ""
-            return (
-                (value_text.replace("$", "$$") if in_command else value_text)
-                + name[len(parameter) :]
-                + suffix
-            )
+            escaped = value_text.replace("$", "$$") if in_command else value_text
+            return escaped + name[len(parameter) :] + suffix
         if per_node:
-            matching_variables = {
-                variable
-                for variable in self.command_names
-                if name == variable or name.startswith(variable + "-")
-            }
-            # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
-            if name == "height" and "observe" in loc:
-                matching_variables.add(name)
-            if name == "fact" and suffix and _takes_facts(loc):
-                matching_variables.add(name)
-            node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
-            if not (matching_variables or name in node_variables or name.startswith("port_")):
-                self.report.add(
-                    loc,
-                    f"'${name}' is neither a parameter nor a node variable"
-                    + nearest_or_all(name, sorted({*self.values, *node_variables})),
-                    settle=True,
-                )
-            return reference
-        hint = nearest_or_all(name, self.values)
-        self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
+            self._check_node_variable(name, suffix, loc)
+        else:
+            hint = nearest_or_all(name, self.values)
+            self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
         return reference
+
+    def _check_node_variable(self, name: str, suffix: str, loc: Loc) -> None:
+        """Report a name that is not a node variable at ``loc``. ``suffix`` is the ".part" after the name."""
+        node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
+        if name in node_variables or name.startswith("port_"):
+            return
+        if any(name.startswith(f"{variable}-") for variable in self.command_names):
+            return
+        # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
+        if (name == "height" and "observe" in loc) or (name == "fact" and suffix and _takes_facts(loc)):
+            return
+        hint = nearest_or_all(name, sorted({*self.values, *node_variables}))
+        self.report.add(loc, f"'${name}' is neither a parameter nor a node variable{hint}", settle=True)
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:

@@ -59,18 +59,20 @@ def read_participants(
 ) -> tuple[ParsedGroup, ...]:
     """Return the groups with the participant of each member, or unchanged if that is not known yet.
 
-    A participant is a set of clients, one from each listed group (its layers). ``group.made`` is the parsed
-    group, or None if it is invalid.
+    A participant is a set of clients, one from each listed group (its layers).
     """
-    raw, loc = network.get("participants"), (*loc, "participants")
+    raw = network.get("participants")
+    loc = (*loc, "participants")
     if raw is None:
         return groups
     mapping = raw if isinstance(raw, dict) else {"of": raw}
     fields = validate_model(ParticipantFields, mapping, loc, context.report, what="'participants'")
-    if fields is None or not groups or any(group.made is None for group in groups):
+    if fields is None or not groups or any(group.validated is None for group in groups):
         return groups
     layers = {
-        group.name: group.made for group in groups if group.made is not None and group.name in fields.of
+        group.name: group.validated
+        for group in groups
+        if group.validated is not None and group.name in fields.of
     }
     staked_groups = [
         raw_group.get("group", "nodes")
@@ -91,7 +93,7 @@ def read_participants(
     except _Invalid as error:
         context.report.add(loc, str(error), key=True)
         return groups
-    return tuple(replace(group, made=assigned.get(group.name, group.made)) for group in groups)
+    return tuple(replace(group, validated=assigned.get(group.name, group.validated)) for group in groups)
 
 
 def _has_stake(group: Any) -> bool:
@@ -113,7 +115,7 @@ def _check_declaration(
             )
         if group_names.count(name) > 1:
             raise _Invalid(f"several groups are called '{name}': give each a name of its own")
-        if any(group.name == name and group.made and group.made.helper for group in groups):
+        if any(group.name == name and group.validated and group.validated.helper for group in groups):
             raise _Invalid(f"group '{name}' is a helper, which belongs to no participant: remove 'helper'")
     if len(fields.of) < 2 and not (fields.of and fields.label):
         raise _Invalid("a participant has at least two clients: list their groups, such as [el, cl]")

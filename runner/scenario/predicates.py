@@ -162,23 +162,28 @@ def _expanded_size(expression: That, cache: dict[int, tuple[int, int]]) -> tuple
     return cache[id(expression)]
 
 
+def _read_is(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
+    """Parse ``{is: COMPARISON, …}``, and report the fields that do not apply to it."""
+    fields = validate_model(Is, raw, loc, context.report, what="'is'")
+    if fields is None:
+        return None
+    collect(fields, raw, loc, context)
+    if fields.graph is not None and fields.bound.fact not in (*GRAPH_FACTS, "degree"):
+        text = f"'graph' applies only to degree, {', '.join(GRAPH_FACTS)}: remove it"
+        context.report.add((*loc, "graph"), text, key=True)
+    if fields.pick is not None or fields.by is not None:
+        context.report.add(
+            (*loc, "pick" if "pick" in raw else "by"),
+            "a predicate checks all its targets: use 'share' instead of 'pick' to set how many must pass",
+            key=True,
+        )
+    return fields
+
+
 def _read_mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
     """Parse a mapping condition: ``{is: …}``, ``{not: …}`` or a predicate with its fields."""
     if "is" in raw:
-        fields = validate_model(Is, raw, loc, context.report, what="'is'")
-        if fields is None:
-            return None
-        collect(fields, raw, loc, context)
-        if fields.graph is not None and fields.bound.fact not in (*GRAPH_FACTS, "degree"):
-            text = f"'graph' applies only to degree, {', '.join(GRAPH_FACTS)}: remove it"
-            context.report.add((*loc, "graph"), text, key=True)
-        if fields.pick is not None or fields.by is not None:
-            context.report.add(
-                (*loc, "pick" if "pick" in raw else "by"),
-                "a predicate checks all its targets: use 'share' instead of 'pick' to set how many must pass",
-                key=True,
-            )
-        return fields
+        return _read_is(raw, loc, context)
     if len(raw) != 1:
         _report_key_count(raw, loc, context)
         return None

@@ -148,9 +148,9 @@ def typo_hint_at(data: Any, loc: Loc) -> str:
     """Return a hint about a stray space or Unicode look-alike in the value or key at ``loc``, if any."""
     value = data
     for part in loc:
-        exists = isinstance(value, dict) and part in value
-        exists = exists or (isinstance(value, list) and isinstance(part, int) and part < len(value))
-        value = value[part] if exists else None
+        is_key = isinstance(value, dict) and part in value
+        is_index = isinstance(value, list) and isinstance(part, int) and part < len(value)
+        value = value[part] if is_key or is_index else None
     return next(
         (hint for text in (value, *loc[-1:]) if isinstance(text, str) and (hint := typo_hint(text))), ""
     )

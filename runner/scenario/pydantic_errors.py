@@ -160,7 +160,9 @@ def _missing_tag_problem(
 
 def _format_error(detail: Any) -> str:
     """Format a pydantic error with the actual and the expected value."""
-    kind, value, context = detail["type"], detail.get("input"), detail.get("ctx") or {}
+    kind = detail["type"]
+    value = detail.get("input")
+    context = detail.get("ctx") or {}
     if kind in _EXPECTED:
         expected = _EXPECTED[kind]
         hint = ""

@@ -54,11 +54,8 @@ def references(scenario: Scenario) -> list[Reference]:
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, texts in mentions:
         is_release = keys[0] == "network" and "observe" not in keys
-        if (
-            is_release
-            and scenario.network.driver != "local"
-            and not (deploy and {"deploy", "setup"} & {*keys})
-        ):
+        is_deployment_input = deploy and {"deploy", "setup"} & {*keys}
+        if is_release and scenario.network.driver != "local" and not is_deployment_input:
             continue  # the driver reports what runs in an existing network
         words = [word for text in texts for word in _expand_per_node(text, node_names)]
         # The nodes' paths are relative to the network's folder. The test's may also be relative to the
@@ -81,10 +78,10 @@ def references(scenario: Scenario) -> list[Reference]:
                         if search_path or used_folder.startswith(f"{folder}/")
                     )
             for path in paths:
-                # An observer's other arguments name what it observes, which is output.
-                is_input = "observe" not in keys or keys[-1] == "descriptors"
-                if is_release or (not path.startswith(SYSTEM) and (is_input or is_program(path))):
-                    is_release_by_path[path] = is_release or is_release_by_path.get(path, False)
+                if is_release:
+                    is_release_by_path[path] = True
+                elif _is_test_input(path, keys):
+                    is_release_by_path.setdefault(path, False)
     for name in (name for program in scenario.programs for name in program.beside):
         if os.path.exists(path := _absolute(name, scenario.home)):
             is_release_by_path.setdefault(path, False)
@@ -92,14 +89,16 @@ def references(scenario: Scenario) -> list[Reference]:
         Reference(path, is_release_by_path[path], "program" if is_program(path) else "data")
         for path in sorted(is_release_by_path)
     ]
-    return [
-        *direct,
-        *(
-            reference
-            for reference in _folder_references(folders, scenario)
-            if reference.path not in is_release_by_path
-        ),
-    ]
+    in_folders = _folder_references(folders, scenario)
+    return direct + [reference for reference in in_folders if reference.path not in is_release_by_path]
+
+
+def _is_test_input(path: str, keys: tuple[str, ...]) -> bool:
+    """Return whether a file that the value at ``keys`` names is an input of the test."""
+    if path.startswith(SYSTEM):
+        return False
+    # Besides programs and descriptors, an observer's arguments name what it observes, which is output.
+    return "observe" not in keys or keys[-1] == "descriptors" or is_program(path)
 
 
 def shell_variables(scenario: Scenario) -> list[str]:

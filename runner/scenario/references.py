@@ -61,7 +61,7 @@ def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any])
     The set is empty if the expectation is invalid.
     """
     parsed = read_expectation(written, loc=(), context=_fragment_context(defined), line=0)
-    return names_in(parsed and parsed.made)
+    return names_in(parsed and parsed.validated)
 
 
 def _fragment_context(defined: Mapping[str, Any] | None = None) -> Context:

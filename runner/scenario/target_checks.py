@@ -21,15 +21,16 @@ from runner.scenario.problems import Loc
 from runner.scenario.steps import ParsedStep
 
 
-def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Names, context: Context) -> None:
+def check_choices(
+    parsed_steps: Sequence[ParsedStep], network: ParsedNetwork, names: Names, context: Context
+) -> None:
     """Run each fault's target selection on the declared nodes and report failures.
 
-    ``drafts`` are the parsed steps, and ``read`` is the parsed network. Steps that select another step's
-    targets are skipped.
+    Steps that select another step's targets are skipped.
     """
-    if not read.complete or any(group.made is None for group in read.groups):
+    if not network.complete or any(group.validated is None for group in network.groups):
         return
-    nodes = node_infos(read)
+    nodes = node_infos(network)
     dependent_steps = {
         mention.step
         for mention in context.mentions
@@ -37,12 +38,15 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
     }
     # Nodes that wait for a later start cannot be targets, unless some step can start them.
     absent = frozenset(
-        member for group in read.groups if group.made and group.made.waits for member in group.members
+        member
+        for group in network.groups
+        if group.validated and group.validated.waits
+        for member in group.members
     )
-    has_start_step = _any_start(drafts)
+    has_start_step = _any_start(parsed_steps)
     # Steps with the same fault and duration have the same result, so each is tried once.
     error_cache: dict[tuple[str, str, float | None], str | None] = {}
-    for parsed in drafts:
+    for parsed in parsed_steps:
         if parsed.step is None or parsed.index in dependent_steps:
             continue
         duration_s = _duration_s(parsed.step, names)
@@ -51,7 +55,7 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
             pool = Pool(
                 nodes=nodes,
                 rng=random.Random(0),
-                quorum=read.quorum,
+                quorum=network.quorum,
                 absent=frozenset() if has_start_step else absent,
                 units=names.units,
                 lasting_s=duration_s,

@@ -210,16 +210,14 @@ def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) ->
     for key, duration in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
         if duration is not None and resolver.seconds(duration) == 0:
             report(key, f"the duration in '{key}' must be longer than {duration}")
-    if (
-        step.onset is not None
-        and duration_s is not None
-        and (resolver.seconds(step.onset.over) or 0) >= duration_s
-    ):
-        report(
-            "onset",
-            f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first target "
-            "heals before the last one is faulted",
-        )
+    if step.onset is not None and duration_s is not None:
+        onset_s = resolver.seconds(step.onset.over) or 0
+        if onset_s >= duration_s:
+            report(
+                "onset",
+                f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first "
+                "target heals before the last one is faulted",
+            )
     if step.flap is not None:
         every_s, active_s = resolver.seconds(step.flap.every), resolver.seconds(step.flap.lasting)
         if every_s is not None and active_s is not None and not 0 < active_s < every_s:
@@ -234,12 +232,8 @@ def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) ->
         heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
         every_s = resolver.seconds(step.repeat.every)
         # An occurrence must be healed before the next begins. With ``until``, it may end in time.
-        if (
-            every_s is not None
-            and step.repeat.times > 1
-            and 0 < every_s <= duration_s + heal_s
-            and step.until is None
-        ):
+        may_overlap = every_s is not None and 0 < every_s <= duration_s + heal_s
+        if may_overlap and step.repeat.times > 1 and step.until is None:
             report(
                 "repeat",
                 f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
@@ -259,12 +253,8 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
         reference = expectation.raw.get(expectation.phase)
         parsed = names.steps.get(split_occurrence(reference)[0]) if isinstance(reference, str) else None
         phase_loc = (*expectation.loc, expectation.phase)
-        if (
-            reference == "faults"
-            and expectation.phase == "after"
-            and names.steps
-            and _all_last_to_the_end(names)
-        ):
+        is_after_all_faults = expectation.phase == "after" and reference == "faults"
+        if is_after_all_faults and names.steps and _all_last_to_the_end(names):
             context.report.add(
                 phase_loc,
                 "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked",
@@ -284,7 +274,7 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
             )
         elif expectation.phase == "during" and _is_instantaneous(parsed, step):
             context.report.add(phase_loc, f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'")
-        elif expectation.phase == "during" and expectation.made is not None:
+        elif expectation.phase == "during" and expectation.validated is not None:
             _check_during_window(expectation, parsed, step, resolver, context)
 
 
@@ -306,14 +296,14 @@ def _check_during_window(
     expectation: ParsedExpectation, parsed: ParsedStep, step: Step, resolver: _TimeResolver, context: Context
 ) -> None:
     """Report a ``during`` expectation whose ``within`` is as long as its fault, or longer."""
-    assert expectation.made is not None
+    assert expectation.validated is not None
     duration_s = resolver.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
     if duration_s is None or step.roll is not None:
         return
-    within_s = resolver.seconds(expectation.made.within) or 0.0
+    within_s = resolver.seconds(expectation.validated.within) or 0.0
     if within_s >= duration_s:
         context.report.add(
             (*expectation.loc, "within"),
-            f"'within: {expectation.made.within}' leaves no time to check '{parsed.name}', which lasts "
+            f"'within: {expectation.validated.within}' leaves no time to check '{parsed.name}', which lasts "
             f"{step.lasting}: shorten 'within'",
         )

@@ -52,7 +52,7 @@ class Checker:
 
     def __init__(
         self,
-        whole: overrides.Assembly,
+        assembly: overrides.Assembly,
         data: dict[str, Any],
         report: Report,
         values: dict[str, Any],
@@ -63,11 +63,15 @@ class Checker:
     ) -> None:
         """Prepare to check ``data``, the document after substitution of the parameter ``values``.
 
-        ``whole`` is the assembled document before substitution, with its source texts and folders. ``origin``
-        has the metadata of a stored run, whose recorded parameters take precedence; otherwise it is empty.
+        ``assembly`` is the document before substitution, with its source texts and folders. ``origin`` has
+        the metadata of a stored run, whose recorded parameters take precedence; otherwise it is empty.
         """
-        self.whole, self.data, self.report, self.values = whole, data, report, values
-        self.origin, self.sha256 = origin, sha256
+        self.assembly = assembly
+        self.data = data
+        self.report = report
+        self.values = values
+        self.origin = origin
+        self.sha256 = sha256
         self._recorded = parameters.recorded(values, spellings or {})
         if "parameters" in origin:
             self._recorded = {key: origin[key] for key in ("parameters", "numbers") if key in origin}
@@ -77,10 +81,10 @@ class Checker:
             faults.fault.catalogue(),
             runner.predicates.predicate.catalogue(),
             defined=define if isinstance(define, dict) else {},
-            words=whole.document.words,
-            cut=whole.document.cut,
-            folder=whole.folder,
-            home=whole.home,
+            words=assembly.document.words,
+            cut=assembly.document.cut,
+            folder=assembly.folder,
+            home=assembly.home,
             plugins=PluginUsage(origin),
         )
 
@@ -108,8 +112,8 @@ class Checker:
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep: Mapping[str, tuple[str, ...]] = {}
         if not self.origin:  # a run's resolved scenario has one value per parameter
-            sweep = read_sweep(self.data.get("sweep"), self.values, self.whole.document.words, self.report)
-        check_definitions(self.context, whole=not self.origin)
+            sweep = read_sweep(self.data.get("sweep"), self.values, self.assembly.document.words, self.report)
+        check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)
         check_times(parsed_steps, names, limits, self.context)
         check_phases(expectations, names, self.context)
@@ -216,7 +220,7 @@ class Checker:
 
     def _check_links(self, parsed_network: ParsedNetwork) -> None:
         """Check the baseline ``links`` against the nodes, if all nodes are known and valid."""
-        if parsed_network.complete and all(group.made is not None for group in parsed_network.groups):
+        if parsed_network.complete and all(group.validated is not None for group in parsed_network.groups):
             loc = ("network", "links")
             check_links(
                 parsed_network.links,
@@ -249,17 +253,16 @@ class Checker:
     ) -> Scenario | None:
         """Assemble the validated parts, and the ``resolved`` document that a run stores.
 
-        ``whole`` is the assembled document with its file and folders. ``origin`` has the source metadata of a
-        stored run, which takes precedence.
+        The source metadata of a stored run (``origin``) takes precedence over that of the document.
         """
         assert parsed_network.network is not None
         if top is None:
             return None
-        file = str(self.origin.get("file", self.whole.file))
+        file = str(self.origin.get("file", self.assembly.file))
         name = top.name or _title(file)
         steps = tuple(parsed.step for parsed in parsed_steps if parsed.step is not None)
         values = dict(parameters.recorded_values(self._recorded))
-        folder, home = str(self.whole.folder.absolute()), str(self.whole.home.absolute())
+        folder, home = str(self.assembly.folder.absolute()), str(self.assembly.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))
         data = {
             section: content
@@ -268,7 +271,7 @@ class Checker:
         }
         for key in ("network", "workload"):
             if key in data:
-                data[key] = parameters.with_verbatim_scalars(data[key], (key,), self.whole.document.words)
+                data[key] = parameters.with_verbatim_scalars(data[key], (key,), self.assembly.document.words)
         resolved = {
             **{section: parameters.escape_dollars(content, (section,)) for section, content in data.items()},
             "name": name,
@@ -280,7 +283,9 @@ class Checker:
                 **self._recorded,
                 "lines": {
                     "timeline": [step.line for step in steps],
-                    "expect": [expectation.made.line for expectation in expectations if expectation.made],
+                    "expect": [
+                        expectation.validated.line for expectation in expectations if expectation.validated
+                    ],
                 },
                 **self.context.plugins.metadata(),
             },

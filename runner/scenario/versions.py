@@ -52,11 +52,8 @@ def check_versions(
             context.report.add(version_loc, text, key=True)
 
 
-def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
-    """Report upgrades to a version that no group defines.
-
-    ``drafts`` are the parsed steps of the timeline.
-    """
+def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
+    """Report upgrades to a version that no group defines."""
     known_versions = sorted(
         {
             version
@@ -65,13 +62,14 @@ def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], contex
         }
     )
     has_other_versions = any(group.versions for group in groups)
-    for parsed in drafts:
+    for parsed in parsed_steps:
         fault = parsed.step.fault if parsed.step is not None else None
-        if not isinstance(fault, Upgrade) or (has_other_versions and fault.to in known_versions):
+        if not isinstance(fault, Upgrade):
             continue
-        hint = (
-            nearest_or_all(fault.to, known_versions)
-            if has_other_versions
-            else ": no group of nodes has 'versions'"
-        )
+        if not has_other_versions:
+            hint = ": no group of nodes has 'versions'"
+        elif fault.to in known_versions:
+            continue
+        else:
+            hint = nearest_or_all(fault.to, known_versions)
         context.report.add((*parsed.loc, parsed.kind, "to"), f"there is no version '{fault.to}'{hint}")

@@ -102,11 +102,9 @@ def _read_one_workload(
     """Parse one workload: its ``send`` request or preset, then its register or its read-back requests."""
     verbatim = _restore_arguments(raw, loc, context)
     parts = _validate_requests(verbatim, loc, context)
-    fields = (
-        None
-        if parts is None
-        else validate_model(WorkloadFields, parts, loc, context.report, what="'workload'")
-    )
+    if parts is None:
+        return None
+    fields = validate_model(WorkloadFields, parts, loc, context.report, what="'workload'")
     if fields is None:
         return None
     collect(fields, verbatim, loc, context)
@@ -179,17 +177,24 @@ def _preset_with_overrides(
     preset = _find_preset(use, send_loc, context)
     if preset is None:
         return None
-    # Every variable in the preset's requests must be available on the nodes.
+    for name in sorted(_variables_of(preset) - {*REQUEST_VARIABLES, *NODE_VARIABLES, *node_variables}):
+        text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
+        context.report.add(send_loc, text)
+    return preset if isinstance(send, str) else _override_requests(preset, send)
+
+
+def _variables_of(preset: WorkloadPreset) -> set[str]:
+    """Return the variables that a preset's requests use, except ports."""
     register = preset.register
     templates = preset.send, preset.find, preset.read, *((register.read, register.cas) if register else ())
     request_texts = " ".join(request_text(template) for template in templates if template).replace("$$", "")
-    variables = {name for name in _NAMED.findall(request_texts) if not name.startswith("port_")}
-    for name in sorted(variables - {*REQUEST_VARIABLES, *NODE_VARIABLES, *node_variables}):
-        text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
-        context.report.add(send_loc, text)
-    if isinstance(send, str):
-        return preset
+    return {name for name in _NAMED.findall(request_texts) if not name.startswith("port_")}
+
+
+def _override_requests(preset: WorkloadPreset, send: SendFields) -> WorkloadPreset:
+    """Apply the ports and credentials of ``send`` to each request of a preset."""
     overrides = request_of(send)
+    register = preset.register
 
     def with_overrides(request: RequestTemplate) -> RequestTemplate:
         # ``ask`` is the request's query, with its ports and credentials.

@@ -66,7 +66,7 @@ def check_availability(
     if loads:
         return
     for expectation in expected:
-        predicates = _predicates(expectation.made.that) if expectation.made else ()
+        predicates = _predicates(expectation.validated.that) if expectation.validated else ()
         if any(predicate.name == "available" and not predicate.needs().facts for predicate in predicates):
             context.report.add(
                 expectation.loc, "'available' needs a workload, or a 'fact' that must rise, such as height"
@@ -131,8 +131,8 @@ def _awaited_conditions(
                 if condition is not None:
                     yield (*loc, *path), condition
     for expectation in expected:
-        if expectation.phase == "before" and expectation.made is not None:
-            yield (*expectation.loc, "that"), expectation.made.that
+        if expectation.phase == "before" and expectation.validated is not None:
+            yield (*expectation.loc, "that"), expectation.validated.that
     for index, abort in enumerate(aborts):
         yield ("abort", index, "when"), abort.when
 

@@ -31,7 +31,8 @@ def parse_register(
 
     ``send`` is the write request. The ``fields`` override those of the preset's register, if there is one.
     """
-    problems_before, register_loc = len(context.report.found), (*loc, "register")
+    problems_before = len(context.report.found)
+    register_loc = (*loc, "register")
     for key in ("find", "read"):
         if raw.get(key) is None:
             continue

@@ -5,7 +5,7 @@ from runner.scenario.observe import facts_of, preset
 
 def promised(name):
     """The facts of a preset."""
-    return facts_of(preset(name).asks)
+    return facts_of(preset(name).queries)
 
 
 def reported_facts(trial):

@@ -50,7 +50,7 @@ ANSWERS = {
 def read(answers):
     """Extract all facts of the preset from responses, given by path."""
     facts = {}
-    for ask in preset("beacon").asks:
+    for ask in preset("beacon").queries:
         facts |= http(ask.http, 5052, ask.facts).reading(json.dumps(answers[ask.http])).facts
     return facts
 

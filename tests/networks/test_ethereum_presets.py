@@ -23,7 +23,7 @@ RESPONSES = {(one["state"], one["request"]): one for one in map(json.loads, LINE
 def read(name, state="healthy"):
     """Return the facts of a preset's regular queries."""
     facts = {}
-    for ask in (ask for ask in preset(name).asks if "$height" not in f"{ask.http}{ask.params}"):
+    for ask in (ask for ask in preset(name).queries if "$height" not in f"{ask.http}{ask.params}"):
         response = RESPONSES[state, ask.http or " ".join([ask.rpc, *ask.params[:1]])]
         if response["status"] == 200:
             reading = observer_of(ask, Group("nodes", ())).reading(json.dumps(response["body"]))
@@ -33,7 +33,7 @@ def read(name, state="healthy"):
 
 @pytest.mark.parametrize("name", ["beacon", "beacon-validators", "geth"])
 def test_a_healthy_node_reports_every_required_fact(name):
-    optional = {fact for ask in preset(name).asks for fact, path in ask.facts.items() if is_optional(path)}
+    optional = {fact for ask in preset(name).queries for fact, path in ask.facts.items() if is_optional(path)}
     assert promised(name) - read(name).keys() == optional - {"beacon_parent"}
 
 
@@ -67,7 +67,7 @@ def test_peers_are_matched_by_address_although_the_identity_route_fails():
 
 
 def test_probe_accepts_a_geth_without_total_difficulty():
-    ask, client = preset("geth").asks[0], MagicMock()
+    ask, client = preset("geth").queries[0], MagicMock()
     query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), ask=ask)
     body = json.dumps(RESPONSES["healthy", "eth_getBlockByNumber latest"]["body"])
     client.live.observation.queries_of.return_value = [

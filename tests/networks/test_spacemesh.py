@@ -95,7 +95,7 @@ def recorded(name):
 
 
 def preset_facts(sample):
-    status, layers, derived = preset("spacemesh").asks
+    status, layers, derived = preset("spacemesh").queries
     facts = read(sample["v2"], status.facts).facts | read({"layers": sample["layers"]}, layers.facts).facts
     return facts | read(facts, derived.facts).facts
 

@@ -67,7 +67,7 @@ def test_a_preset_declares_random_intervals_and_a_condition_overrides_it():
     events = journal([t for t in range(1, 40) if not 20 < t < 27], 40).events()
     for fields, expected in (({}, "held"), ({"random": False}, "violated")):
         plain = scenario(expect("always", {"progress": {"fact": "height", "interval": "1s", **fields}}))
-        mined = replace(plain, network=replace(plain.network, observe=preset("bitcoind").asks))
+        mined = replace(plain, network=replace(plain.network, observe=preset("bitcoind").queries))
         assert judge(mined, events).expectations[0].verdict == expected
 
 

@@ -66,7 +66,7 @@ def test_only_an_empty_list_means_no_peers(peers, path, expected):
 
 def test_beacon_preset_keeps_a_long_list_of_connected_peers():
     peers = [{"peer_id": f"16Uiu{i:048}", "state": "connected" if i else "connecting"} for i in range(80)]
-    observer = observer_of(preset("beacon").asks[-1], Group("nodes", ()))
+    observer = observer_of(preset("beacon").queries[-1], Group("nodes", ()))
     listed = observer.reading(json.dumps({"data": peers})).facts["graph:peers"]
     assert listed.split() == ["/p2p/" + peer["peer_id"] for peer in peers[1:]]
 

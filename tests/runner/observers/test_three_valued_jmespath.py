@@ -68,7 +68,7 @@ def test_other_fields_of_an_error_response_are_still_read():
 
 @pytest.mark.parametrize("name", presets())
 def test_no_preset_derives_a_fact_from_an_error(name):
-    for ask, error in product(preset(name).asks, ERRORS):
+    for ask, error in product(preset(name).queries, ERRORS):
         assert http("/", 1, ask.facts).reading(json.dumps(error), 5).facts == {}
 
 
@@ -80,6 +80,6 @@ def test_no_preset_derives_a_fact_from_an_error(name):
     ],
 )
 def test_presets_restore_the_zero_values_that_protobuf_omits(name, response, fact):
-    observer = http("/", 1, preset(name).asks[0].facts)
+    observer = http("/", 1, preset(name).queries[0].facts)
     assert observer.reading(json.dumps(response)).facts[fact] == 0
     assert observer.reading("{}").facts == {}

@@ -57,8 +57,8 @@ def test_explain_prints_the_preset_file(preset):
 
 def test_every_preset_loads_with_usable_queries():
     for name, one in observe.all_presets().items():
-        assert one.asks, name
-        assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.asks), name
+        assert one.queries, name
+        assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.queries), name
 
 
 def test_post_body_keeps_its_types_and_round_trips():
