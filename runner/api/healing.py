@@ -67,9 +67,9 @@ def heal(
     agents = [
         agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
     ]
-    # An agent without a runner is an orphan. Stop each one; ``stop_agent`` returns whether that succeeded.
-    still_running = [agent for agent in agents if agent.runner is None and not orphans.stop_agent(agent)]
-    stopped = [agent for agent in agents if agent.runner is None and agent not in still_running]
+    orphaned = [agent for agent in agents if agent.runner is None]
+    still_running = [agent for agent in orphaned if not orphans.stop_agent(agent)]
+    stopped = [agent for agent in orphaned if agent not in still_running]
     if path is None:
         groups = orphans.remove_leftover_groups()  # cgroups
         file = arguments.path(network) if network else None

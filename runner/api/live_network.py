@@ -41,8 +41,8 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
     __tracebackhide__ = True
     process = start(source, options, led=True)  # ``led``: control requests drive the run, not a timeline
     try:
-        # ``await_steady`` returns an error message, so an empty result means success.
-        if not process.await_steady():
+        start_error = process.await_steady()
+        if not start_error:
             with suppress(ControlError):
                 process.ask("begin")
                 return Network(process, allow_exec=options.get("allow_exec") is True)
@@ -181,8 +181,10 @@ class Network:
             "that": that,
             "within": duration(CHECK_WITHIN_S if within is None else within),
         }
-        fields |= {} if hold is None else {"hold": duration(hold)}
-        fields |= {} if missing is None else {"missing": missing}
+        if hold is not None:
+            fields["hold"] = duration(hold)
+        if missing is not None:
+            fields["missing"] = missing
         reply = self._request("check", expect=to_json(fields), from_call=within is None)
         self._expectations[name] = None
         result = self._await_result(reply["scenario"], brief=brief)
@@ -262,7 +264,8 @@ class Network:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
         deadline = time.monotonic() + EVIDENCE_WITHIN_S
         while True:
-            is_late, cpu_time_before = time.monotonic() > deadline, time.thread_time()
+            is_late = time.monotonic() > deadline
+            cpu_time_before = time.thread_time()
             gaps = evidence_gaps(index_of(self._journal)[0]).keys()
             # Do not wait again for gaps on which an earlier call has already timed out.
             if gaps <= self._overdue_gaps or is_late:
@@ -279,11 +282,11 @@ class Network:
         if self._process.wait(max(POLL_INTERVAL_S, backoff_s, min_wait_s)):
             raise self._ended_error()
 
-    def _request(self, do: str, **fields: Any) -> Mapping[str, Any]:
+    def _request(self, action: str, **fields: Any) -> Mapping[str, Any]:
         """Send a control request to the run. Raises InputError if it is refused, otherwise RunError."""
         __tracebackhide__ = True
         try:
-            return self._process.ask(do, **fields)
+            return self._process.ask(action, **fields)
         except ControlError as error:
             # If the final heal has begun or the process has exited, the real cause is that the run is over.
             if index_of(self._journal)[0].heals or self._process.wait(0):

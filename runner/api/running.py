@@ -99,7 +99,7 @@ def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
 def finished_run(process: RunProcess) -> Run:
     """Return the run of a process that has exited, or raise the error that ended it."""
     __tracebackhide__ = True
-    # ``over`` is the outcome that the process reported; it is empty if the process died first.
+    # The outcome is empty if the process died before reporting it.
     code = process.over.get("exit_code", exit_codes.ABORTED)
     if code in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
         return Run(process.run)

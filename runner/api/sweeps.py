@@ -45,8 +45,10 @@ def sweep(
     ``values`` maps parameters to lists, and defaults to the scenario's ``sweep``. Raises InputError or
     RunError. KeyboardInterrupt propagates after the heal.
     """
-    session, path = Session(options), arguments.path(scenario)
-    times, seed = arguments.integer("times", times, MAX_TRIALS), arguments.integer("seed", seed)
+    session = Session(options)
+    path = arguments.path(scenario)
+    times = arguments.integer("times", times, MAX_TRIALS)
+    seed = arguments.integer("seed", seed)
     done: tuple[Result, ...] = ()
     with loading.campaign_errors():
         if not path.is_dir():
@@ -57,7 +59,9 @@ def sweep(
             raise InputError(f"{path}: a resumed sweep keeps its original settings: only --times can change")
         else:
             definition, done = sweep_setup.load_resumed(path, times)
-    gate, folder, jobs = definition.gate(), SweepFolder(path, definition), session.jobs or 1
+    gate = definition.gate()
+    folder = SweepFolder(path, definition)
+    jobs = session.jobs or 1
     session.note(f"{_describe_size(definition, len(gate.series))}; {path}")
     with session.running():
         gate = ChartPins(path).apply(gate, path)
@@ -135,7 +139,8 @@ def _describe_size(definition: Sweep, chosen: int) -> str:
 
 def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     """Return a sweep's exit code, and why the sweep is incomplete. A spent time budget completes it."""
-    is_budget_spent, results = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.results
+    is_budget_spent = scheduler.ended_by.startswith(TIME_LIMIT_REACHED)
+    results = scheduler.results
     ended_by = scheduler.decision().invalid or ("" if is_budget_spent else scheduler.ended_by)
     # Each combination (series) needs a conclusive trial; once the budget is spent, only those that ran do.
     conclusive = {result.trial.series for result in results if result.counts}
@@ -160,7 +165,8 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
     try:
         folder.write(gate, scheduler.decision(), scheduler.results, is_over=not ended_by)
     except DirectoryError as error:
-        code, ended_by = exit_codes.worst([code, exit_codes.ABORTED]), ended_by or str(error)
+        code = exit_codes.worst([code, exit_codes.ABORTED])
+        ended_by = ended_by or str(error)
     result = CampaignResult(path, code, ended_by)
     output.write(path / "table.csv", csv_table.render_csv(result.summary))
     output.write(path / "plot.svg", plot.plot(result.summary))

@@ -85,14 +85,15 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
             listeners.append(stack.enter_context(diagnostic_log(scenario, out)))
         outcome = run_scenario(scenario, out=out, options=request.options, listener=listen, stop=stop)
     verdict = outcome.verdict
-    final_outcome = {
+    final_outcome: dict[str, Any] = {
         "exit_code": outcome.exit_code,
         "message": outcome.message,
         "problems": outcome.problems,
         "verdict": verdict.verdict if verdict else None,
         "reasons": verdict.reasons if verdict else (),
-        **({"faults": fault_summary(verdict.faults)} if verdict and not verdict.expectations else {}),
     }
+    if verdict and not verdict.expectations:  # then the faults are all that the run shows
+        final_outcome["faults"] = fault_summary(verdict.faults)
     if not request.reports:
         return final_outcome
     if request.options.led and outcome.directory:  # the caller has added steps and expectations

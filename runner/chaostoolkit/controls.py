@@ -65,8 +65,7 @@ def before_experiment_control(
 ) -> None:
     """Start the network and wait for its steady state; interrupt the experiment on failure.
 
-    Without ``scenario``, use an existing network. ``network.missing`` is the error that actions and probes
-    raise until the network is ready, and ``network.found`` is an existing network's run directory.
+    Without ``scenario``, use an existing network. Until the network is ready, actions and probes fail.
     """
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
@@ -169,12 +168,9 @@ def after_activity_control(
     if interrupt_was_swallowed:
         raise InterruptExecution(f"interrupted during '{context.get('name')}'")
     is_third_party = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
-    if (
-        is_third_party
-        and state
-        and "status" in state
-        and (network := network_client.current_or_none()) is not None
-    ):
+    if not (is_third_party and state and "status" in state):
+        return
+    if (network := network_client.current_or_none()) is not None:
         # Keep the reason if the activity failed; ``broken`` returns an empty string otherwise.
         network.broken += filter(None, [experiment_results.broken(context, state)])
 
@@ -206,12 +202,7 @@ def _early_end_reason() -> str:
 
 
 def _end_network(stop_reason: str) -> dict[str, Any]:
-    """Stop or detach from the experiment's network, and return the outcome for the journal.
-
-    ``network.child`` is the network's subprocess, or None if the experiment did not start the network.
-    ``network.missing`` is set if no network is available, and ``network.broken`` lists failed third-party
-    activities.
-    """
+    """Stop or detach from the experiment's network, and return the outcome for the journal."""
     network = network_client.current_or_none()
     if network is None or (network.child is None and network.missing):
         network_client.use(None)

@@ -114,12 +114,13 @@ def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
     An action with a non-zero exit code or an HTTP error status counts as failed, as it does in a scenario.
     Chaos Toolkit itself only warns about those.
     """
-    kind, output = activity["provider"]["type"], run.get("output")
-    status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
+    kind = activity["provider"]["type"]
     if run["status"] != "succeeded":
         last_traceback_line = (run.get("exception") or ["no error message"])[-1].strip()
         text_before, _, message = last_traceback_line.partition("ActivityFailed: ")
         return f"the activity '{activity['name']}' failed: {message or text_before}"
+    output = run.get("output")
+    status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
     if isinstance(status, int) and kind != "python" and is_error(kind, status):
         return f"the activity '{activity['name']}' failed: it ended with status {status}"
     return ""
@@ -146,7 +147,8 @@ def merge_outcome(
 
     They can only make a run that held worse.
     """
-    faults, over = over.get("faults"), {key: value for key, value in over.items() if key != "faults"}
+    faults = over.get("faults")
+    over = {key: value for key, value in over.items() if key != "faults"}
     if over.get("verdict") == "held" and broken:
         over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
     if over.get("verdict") != "held" or not results:
@@ -159,11 +161,9 @@ def merge_outcome(
         ]
         for result_verdict in CODES
     }
-    for verdict, code in CODES.items():
-        # ``CODES`` is ordered worst first, and only "held" has the exit code 0.
-        if code and reasons_by_verdict[verdict]:
-            outcome = "violated" if verdict == "violated" else "inconclusive"
-            return {**over, "verdict": outcome, "exit_code": code, "reasons": reasons_by_verdict[verdict]}
+    for result_verdict, run_verdict in (("violated", "violated"), ("unknown", "inconclusive")):
+        if failures := reasons_by_verdict[result_verdict]:
+            return {**over, "verdict": run_verdict, "exit_code": CODES[result_verdict], "reasons": failures}
     # A run without expectations of its own contributes only its faults.
     reasons = over["reasons"] if faults is None else [", ".join(faults)]
     return {**over, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}

@@ -104,8 +104,7 @@ class LiveNetwork:
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
         """Send the control request named ``do``, and return the response. Raises ActivityFailed.
 
-        It goes to the experiment's own subprocess (``child``), or else to the existing network whose run
-        directory is ``found``.
+        It goes to the experiment's own subprocess, or else to the existing network.
         """
         with self._translate_errors():
             return (self.child or ControlClient(self.found)).ask(do, within_s=within_s, **fields)
@@ -137,8 +136,8 @@ class LiveNetwork:
     def _announce_start(self) -> float:
         """Announce the start of the method and return the current timeline offset in seconds.
 
-        The experiment's own subprocess (``child``) gets a request. With an existing network, this opens the
-        session that lasts until the experiment ends.
+        The experiment's own subprocess gets a request. With an existing network, this opens the session that
+        lasts until the experiment ends.
         """
         if self.child is not None:
             return float(self.ask("begin")["since_s"])
@@ -149,7 +148,7 @@ class LiveNetwork:
     def stop(self, why: str) -> None:
         """Abort the method and cancel its pending steps.
 
-        If the experiment started the network (``child``), its run ends with the reason ``why``. On an
+        If the experiment started the network, its run ends with the reason ``why``. On an
         existing network, only this experiment's steps are withdrawn.
         """
         if self.child is not None:
@@ -166,7 +165,6 @@ class LiveNetwork:
                 for result in self.results.values()
                 if result == experiment_results.NOTHING_INJECTED
             ]
-            # ``failed`` and ``broken`` hold the failures of Seatrial's actions and of third-party activities.
             failed = list(dict.fromkeys([*self.failed, *self.broken, *not_injected]))
             # The experiment ended normally without evaluating its hypothesis after the method.
             skipped = not (why or failed or self.answered)
@@ -175,7 +173,7 @@ class LiveNetwork:
     def evaluate_remaining(self) -> None:
         """Evaluate the expectations that a continuous hypothesis checked too early.
 
-        This applies only if the experiment started the network (``child``) and did not end early (``over``).
+        This applies only if the experiment started the network and did not end early.
         """
         if self.continuous and self.child is not None and not self.over:
             for expectation in self.expected:
@@ -226,18 +224,16 @@ class LiveNetwork:
         return dict(self.ask("await", step=moment, since_s=self._method_start_s))
 
     def heal(self) -> Answer:
-        """Heal active faults. During rollbacks, end the whole run if the experiment owns it.
-
-        ``missing`` is set if there is no network, ``child`` if the experiment started it, and ``over`` once
-        the rollbacks have begun.
-        """
+        """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
         if self.missing:
             return {"healed": []}
-        if self.child is not None and self.over is not None:
+        if self.over is None:  # the rollbacks have not begun
+            return dict(self.ask("heal"))
+        if self.child is not None:
             self.finish(self.over)
             return {"healed": "everything"}
         # A rollback identifies the experiment, so that an existing network also cancels its pending steps.
-        return dict(self.ask("heal", **({} if self.over is None else self._owner_fields)))
+        return dict(self.ask("heal", **self._owner_fields))
 
     # -- expectations
 
@@ -296,11 +292,14 @@ class LiveNetwork:
         if result["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
         self.results.pop(label, None)
-        if result["verdict"] != "not due" and (expectation is None or "before" not in expectation):
+        if result["verdict"] == "not due":
+            return result
+        is_steady_state = expectation is not None and "before" in expectation
+        if not is_steady_state:
             self.answered.append(expectation)
-        # Keep the result unless it held and the run's own verdict covers the expectation anyway.
-        is_known = expectation is None or expectation in [*self.expected, *self._extra_expectations]
-        if result["verdict"] != "not due" and not (is_known and result["verdict"] == "held"):
+        # The run's own verdict reports the expectations that it covers, so their passes need no record.
+        is_covered = expectation is None or expectation in [*self.expected, *self._extra_expectations]
+        if result["verdict"] != "held" or not is_covered:
             self.results[label] = result
         return result
 
@@ -314,11 +313,11 @@ class LiveNetwork:
         while self.method == "ahead" and threading.current_thread() is not threading.main_thread():
             time.sleep(BEGINS_S)
         key = repr(sorted(expectation.items()))
-        if key not in self._steady_results and not self.begun:
+        if key not in self._steady_results:
+            if self.begun:
+                return self._judge_expectation(expectation)
             self._steady_results[key] = dict(self.ask("steady", expect=expectation))
-        return (
-            self._steady_results[key] if key in self._steady_results else self._judge_expectation(expectation)
-        )
+        return self._steady_results[key]
 
     def _judge_expectation(self, expectation: Mapping[str, Any]) -> Answer:
         """Wait for an expectation's result from the journal, and add the expectation to the final verdict."""
@@ -336,7 +335,8 @@ class LiveNetwork:
         It is final once the rest of the window cannot change it, or the window has closed and its
         measurements have arrived or timed out.
         """
-        has_logged, next_check_at = False, 0.0
+        has_logged = False
+        next_check_at = 0.0
         while True:
             # The response has the window's closing time, and ``over`` if the run has ended.
             response = self.ask("expect", expect=expectation)
@@ -360,20 +360,12 @@ class LiveNetwork:
                     return early_verdict
                 next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
             if not has_logged and (closes_in_s is None or closes_in_s > PROGRESS_THRESHOLD_S):
-                awaited = (
-                    "the end of its window is known"
-                    if closes_in_s is None
-                    else f"it is decided, {closes_in_s:.0f} s at most"
-                )
-                logger.info(
-                    f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {awaited}"
-                )
+                _log_wait(expectation, closes_in_s)
                 has_logged = True
-            time.sleep(
-                POLL_INTERVAL_S
-                if closes_in_s is None or closes_in_s <= 0
-                else min(closes_in_s, POLL_INTERVAL_S)
-            )
+            if closes_in_s is not None and closes_in_s > 0:
+                time.sleep(min(closes_in_s, POLL_INTERVAL_S))
+            else:
+                time.sleep(POLL_INTERVAL_S)
 
     def _events(self) -> Sequence[Mapping[str, Any]]:
         """Read the run's journal. For an existing network, leave out the events of its earlier shutdown."""
@@ -389,6 +381,15 @@ class LiveNetwork:
             if self.child is not None
             else experiment_results.restrict_to_steps(verdict, events, self.injected)
         )
+
+
+def _log_wait(expectation: Mapping[str, Any] | None, closes_in_s: float | None) -> None:
+    """Log that a probe waits for its window to close; ``closes_in_s`` is None if that time is unknown."""
+    if closes_in_s is None:
+        awaited = "the end of its window is known"
+    else:
+        awaited = f"it is decided, {closes_in_s:.0f} s at most"
+    logger.info(f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {awaited}")
 
 
 def _longest_deadline_s(scenario: Scenario) -> float:

@@ -155,11 +155,11 @@ def watch(
 
 
 def _parse_option(
-    option: str, parse: Callable[[str], Value] | Callable[[Sequence[str]], Value], given: object
+    option: str, parse: Callable[[str], Value] | Callable[[Sequence[str]], Value], raw_value: object
 ) -> Value:
     """Parse an option's value; exit if it is invalid."""
     try:
-        return parse(given)  # type: ignore[arg-type]
+        return parse(raw_value)  # type: ignore[arg-type]
     except ValueError as error:
         console.fail(f"{option}: {error}")
 

@@ -193,8 +193,7 @@ class Consensus(Transactions):
         if rank and phase < SLOT * (rank + 1):
             return
         self.acked = self.layer
-        # Add this node's bit (``mine``) to the bitmap of acks, and to the bitmap of nodes without a vote
-        # history if it has none (``blank``).
+        # The second bitmap has the nodes without a vote history (``blank``).
         bits, blank = self.tally(self.layer).acks.get(head.hash, (0, 0))
         self.tally(self.layer).acks[head.hash] = (bits | self.mine, blank | (self.mine if self.blank else 0))
         self.version += 1
@@ -202,7 +201,7 @@ class Consensus(Transactions):
     def vote(self) -> None:
         """Cast a binding vote for blocks with a quorum of acks, storing it before it is sent.
 
-        ``mine`` is this node's bit in vote bitmaps. Raising ``version`` makes the core gossip the new tally.
+        Raising ``version`` makes the core gossip the new tally.
         """
         source = self.ledger.justified
         for target in self.candidates():
@@ -241,17 +240,17 @@ class Consensus(Transactions):
     def merge_ack(self, ack: Ack, link: PeerLink, now: Now) -> None:
         """Merge a peer's acks into the tally.
 
-        Acks are bitmaps of nodes: ``everybody`` masks out invalid bits, and ``blank`` marks the nodes without
-        a vote history. Acks of old or future layers are ignored, as are further targets beyond
-        ``SETS_A_LAYER``.
+        Acks are bitmaps of nodes, and ``blank`` marks the nodes without a vote history. Acks of old or future
+        layers are ignored, as are further targets beyond ``SETS_A_LAYER``.
         """
-        if not self.layer - KEEP_LAYERS <= ack.layer or self.is_future(ack.layer, now):
+        if ack.layer < self.layer - KEEP_LAYERS or self.is_future(ack.layer, now):
             return
         acks = self.tally(ack.layer).acks
         if ack.target not in acks and len(acks) >= SETS_A_LAYER:
             return
         bits, blank = acks.get(ack.target, (0, 0))
-        received, received_blank = ack.bits & self.everybody, ack.blank & ack.bits & self.everybody
+        received = ack.bits & self.everybody
+        received_blank = ack.blank & received
         if (bits | received, blank | received_blank) != (bits, blank):
             acks[ack.target] = (bits | received, blank | received_blank)
             self.version += 1
@@ -264,7 +263,6 @@ class Consensus(Transactions):
         """Merge a peer's votes into the tally. For old layers, accept only a complete quorum."""
         if self.is_future(vote.layer, now):
             return
-        # ``everybody`` has one bit for each node, and so masks out invalid bits.
         received = vote.bits & self.everybody
         if vote.layer < self.layer - KEEP_LAYERS:
             if self.has_quorum(received):
@@ -285,7 +283,8 @@ class Consensus(Transactions):
             self.certify(Vote(vote.layer, *key, votes[key]))
         # Remember what the peer knows, so that it is not gossiped back.
         gossip_key = ("v", vote.layer, *key)
-        link.known[gossip_key] = (link.known.get(gossip_key, (0, 0))[0] | received, 0)
+        peer_bits, _ = link.known.get(gossip_key, (0, 0))
+        link.known[gossip_key] = (peer_bits | received, 0)
 
     def certify(self, link: Vote, *, store: bool = True) -> None:
         """Justify a vote's target block, and maybe finalize its source, once the vote has a quorum.
@@ -299,9 +298,8 @@ class Consensus(Transactions):
         ledger = self.ledger
         target, source = ledger.get(link.target), ledger.get(link.source)
         if target is None or source is None:
-            if link.layer > ledger.justified.layer and (
-                len(self.pending) < PENDING or link.target in self.pending
-            ):
+            has_room = len(self.pending) < PENDING or link.target in self.pending
+            if link.layer > ledger.justified.layer and has_room:
                 self.pending[link.target] = link
             return
         if target.layer != link.layer or source.layer != link.source_layer or target.layer <= source.layer:

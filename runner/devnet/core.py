@@ -30,6 +30,12 @@ SYNC_S = 2.0
 RECENT = 16
 
 
+def _head_height(link: PeerLink) -> int:
+    """Return the height of the head that a peer last announced, or 0 if there is none."""
+    height, _ = link.head or (0, "")
+    return height
+
+
 class Core(Consensus):
     """A complete node, restored from its disk ``records`` in the order written.
 
@@ -200,8 +206,9 @@ class Core(Consensus):
         if link.id != self.syncing:
             return
         self.syncing = None
-        from_height, new_count, connects = self.sync_from, 0, bool(blocks)
-        self.sync_from = 0
+        from_height, self.sync_from = self.sync_from, 0
+        new_count = 0
+        connects = bool(blocks)
         for block in blocks:
             link.has[block.hash] = None
             is_known = self.ledger.knows(block.hash)
@@ -238,20 +245,20 @@ class Core(Consensus):
 
     def catch_up(self, now: Now) -> None:
         """Request missing blocks from the peer with the highest head, one request at a time."""
-        # ``syncing`` is the ID of the link with an outstanding request, which expires at ``sync_until``.
-        if self.syncing is not None and self.syncing in self.links and now.mono < self.sync_until:
+        awaits_response = self.syncing is not None and self.syncing in self.links
+        if awaits_response and now.mono < self.sync_until:
             return
         self.syncing = None
         links_ahead = self.behind()
         if not links_ahead:
             self.sync_from = 0
             return
-        # A link's ``head`` is (height, hash).
-        link = max(links_ahead, key=lambda candidate: (candidate.head or (0, ""))[0])
+        link = max(links_ahead, key=_head_height)
         lowest_height = self.ledger.finalized.height + 1
-        peer_height = (link.head or (0, ""))[0]
         # Continue after the last response if the peer has that height; else start above the finalized block.
-        self.sync_from = self.sync_from if lowest_height < self.sync_from <= peer_height else lowest_height
+        can_continue = lowest_height < self.sync_from <= _head_height(link)
+        if not can_continue:
+            self.sync_from = lowest_height
         self.syncing, self.sync_until = link.id, now.mono + SYNC_S
         self.out.append(Send(link.id, Frame(want=self.sync_from)))
 
@@ -295,7 +302,8 @@ class Core(Consensus):
         # ``version`` counts changes to blocks and tallies; the link has the value that was last sent.
         if link.version == self.version:
             return
-        is_first_frame, link.version = link.version < 0, self.version
+        is_first_frame = link.version < 0
+        link.version = self.version
         if is_first_frame and not frame.votes:
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
         unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in link.has]
@@ -342,8 +350,7 @@ class Core(Consensus):
     def synced(self) -> bool:
         """Return whether the node has peers and none of them reports a longer unknown chain."""
         height = self.ledger.head.height
-        # ``ups`` returns the established links, and ``behind`` those with an unknown ``head`` (height, hash).
-        return bool(self.ups()) and not any((link.head or (0, ""))[0] > height for link in self.behind())
+        return bool(self.ups()) and not any(_head_height(link) > height for link in self.behind())
 
     def facts(self, now: Now) -> dict[str, Any]:
         """Return the response of ``/status``. A bug may raise ``Unanswered`` to simulate a hang."""

@@ -40,8 +40,8 @@ def expand_ranges(words: Iterable[str]) -> list[str]:
 def address_of(host: str) -> str | None:
     """Resolve a host name to an IPv4 address, or return None."""
     try:
-        # Take the first result; its item 4 is the socket address, (host, port).
-        return str(socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)[0][4][0])
+        *_, socket_address = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)[0]
+        return str(socket_address[0])
     except OSError:
         return None
 

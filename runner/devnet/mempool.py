@@ -112,8 +112,10 @@ class Transactions(Peering):
         added: list[Block] = []
         while current is not None and current.hash not in line:
             added.append(current)
-            # On the first call the line is empty, and the walk stops at the finalized block.
-            current = ledger.get(current.parent) if current.height > ledger.finalized.height or line else None
+            if not line and current.height <= ledger.finalized.height:
+                current = None  # on the first call, the walk stops at the finalized block
+            else:
+                current = ledger.get(current.parent)
         # The blocks above that one were reorganised away.
         dropped: list[Block] = []
         while line and (current is None or next(reversed(line)) != current.hash):

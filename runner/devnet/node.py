@@ -56,7 +56,7 @@ def read_clocks() -> Now:
 class _Connection:
     link: int
     sock: socket.socket
-    standing: bool
+    is_connected: bool
     splitter: Splitter = field(default_factory=Splitter)
     unsent: bytearray = field(default_factory=bytearray)
 
@@ -149,7 +149,7 @@ class Node:
             except OSError:
                 return
             self._next_link += 1
-            self._register(_Connection(self._next_link, sock, standing=True), select.EPOLLIN)
+            self._register(_Connection(self._next_link, sock, is_connected=True), select.EPOLLIN)
             self._dispatch(Accepted(self._next_link))
 
     def _register(self, connection: _Connection, events: int) -> None:
@@ -161,12 +161,11 @@ class Node:
 
     def _handle_socket(self, connection: _Connection, event: int) -> None:
         """Handle a peer socket's readiness: finish connecting, or else write and read."""
-        # ``standing`` is false while a non-blocking connect is in progress.
-        if not connection.standing:
+        if not connection.is_connected:
             if connection.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._on_connection_lost(connection)
                 return
-            connection.standing = True
+            connection.is_connected = True
             self._epoll.modify(connection.sock, select.EPOLLIN)
             self._dispatch(Dialled(connection.link))
             return
@@ -261,8 +260,8 @@ class Node:
         except OSError as error:
             code = error.errno or errno.EINVAL
         if code in (0, errno.EINPROGRESS):
-            # The connection is not established (``standing``) until the socket becomes writable.
-            self._register(_Connection(action.link, sock, standing=False), select.EPOLLOUT)
+            # The connection is not established (``is_connected``) until the socket becomes writable.
+            self._register(_Connection(action.link, sock, is_connected=False), select.EPOLLOUT)
         else:
             sock.close()
             self._dispatch(Closed(action.link))

@@ -55,7 +55,7 @@ class _Probe:
     key: str
     activity: Mapping[str, Any]
     due: float
-    asked: float | None = None
+    requested_at: float | None = None
     """When the request in flight was sent; None if there is none."""
 
 
@@ -130,8 +130,10 @@ class Activities:
 
         self._process.open(on_opened)
         self._wait(is_interrupted)
-        # The activities are checked one by one, and only if the worker opened without a problem.
-        for kind, activity in [] if problems else activities:
+        if problems:  # the worker could not be opened
+            self._checked = False
+            return problems
+        for kind, activity in activities:
             if not is_interrupted():
                 self._process.ask("check", partial(on_checked, kind, activity), CHECK_S, activity=activity)
                 self._wait(is_interrupted)
@@ -204,10 +206,10 @@ class Activities:
         self._requests.poll()
         now = self._live.clock.now()
         for probe in self._probes:
-            # ``asked`` is the send time of the probe's request in flight, if there is one.
-            if probe.asked is None and now >= probe.due:
+            if probe.requested_at is None and now >= probe.due:
+                probe.requested_at = now
                 # The next due time stays on the probe's grid; missed polls are skipped.
-                probe.asked, probe.due = now, now + EVERY_S - (now - probe.due) % EVERY_S
+                probe.due = now + EVERY_S - (now - probe.due) % EVERY_S
                 self._run(probe.activity, partial(self._on_probe_result, probe))
         self._process.kill_if_overdue()
 
@@ -219,11 +221,8 @@ class Activities:
         self._process.ask("run", callback, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
     def _on_probe_result(self, probe: _Probe, reply: Reply) -> None:
-        """Mark the probe as idle, and journal its result unless the run has ended.
-
-        ``probe.asked`` is the send time of the request in flight, and None while the probe is idle.
-        """
-        requested_at, probe.asked = probe.asked, None
+        """Mark the probe as idle, and journal its result unless the run has ended."""
+        requested_at, probe.requested_at = probe.requested_at, None
         if not self._ended:
             fields = self._result_fields(reply, requested_at)
             emit(

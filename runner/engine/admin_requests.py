@@ -144,13 +144,11 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
         reply = json.loads(body)
     except (ValueError, RecursionError):
         reply = None
-    if request.rpc is not None and not (
-        isinstance(reply, dict) and "result" in reply and not reply.get("error")
-    ):
+    has_rpc_result = isinstance(reply, dict) and "result" in reply and not reply.get("error")
+    if request.rpc is not None and not has_rpc_result:
         return "JSON-RPC error"
-    if request.grpc is not None and any(
-        map(_has_error_status, reply if isinstance(reply, list) else [reply])
-    ):
+    messages = reply if isinstance(reply, list) else [reply]
+    if request.grpc is not None and any(map(_has_error_status, messages)):
         return "error in the response"
     result = reply.get("result", reply) if isinstance(reply, dict) else reply
     # A result of false is a refusal, unless the call switches something off and returns the new state.

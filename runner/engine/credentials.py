@@ -54,28 +54,42 @@ def preload(scenario: Scenario) -> list[str]:
     problems = missing_variables(step_requests, "request")
     queries += step_requests
     ready_checks = [group.ready for group in scenario.network.groups if group.ready]
+    folder = Path(scenario.folder)
     for tls in dict.fromkeys([*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]):
         try:
             if tls is not None:
-                # No node variables exist yet, so ``str`` serves as a substitution that changes nothing.
-                resolve_tls(tls, Path(scenario.folder), str)
+                resolve_tls(tls, folder, _without_substitution)
         except TlsUnavailable as error:
-            problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
+            if not isinstance(error.__cause__, FileNotFoundError):
+                problems.append(str(error))
     for query in queries:
-        header_sources = (*query.headers.values(), query.token)
-        for source in (*header_sources, *query.env.values(), query.login):
-            # A path with a node variable can be resolved only once the nodes exist.
-            if not isinstance(source, Mapping) or "$" in source.get("file", ""):
-                continue
-            try:
-                value = resolve_credential(source, Path(scenario.folder), str)
-            except CredentialUnavailable as error:
-                problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
-                continue
-            if source in header_sources and not HEADER_VALUE.fullmatch(value):
-                name = source.get("env") or source["file"]
-                problems.append(f"the credential in {name} must be one line of ASCII to be sent in a header")
+        problems += _preload_query(query, folder)
     return list(dict.fromkeys(problems))
+
+
+def _preload_query(query: Observe, folder: Path) -> list[str]:
+    """Read one query's credentials from files and the environment, and return their problems."""
+    problems = []
+    header_sources = (*query.headers.values(), query.token)
+    for source in (*header_sources, *query.env.values(), query.login):
+        # A path with a node variable can be resolved only once the nodes exist.
+        if not isinstance(source, Mapping) or "$" in source.get("file", ""):
+            continue
+        try:
+            value = resolve_credential(source, folder, _without_substitution)
+        except CredentialUnavailable as error:
+            if not isinstance(error.__cause__, FileNotFoundError):
+                problems.append(str(error))
+            continue
+        if source in header_sources and not HEADER_VALUE.fullmatch(value):
+            name = source.get("env") or source["file"]
+            problems.append(f"the credential in {name} must be one line of ASCII to be sent in a header")
+    return problems
+
+
+def _without_substitution(text: str) -> str:
+    """Return the text as it is: no node variables exist before the nodes start."""
+    return str(text)
 
 
 def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:

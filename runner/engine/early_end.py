@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Literal
 
 from runner.engine.end_time import closes_at
 from runner.judge.early_result import is_proved
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live import ExpectationStatus, LiveJudge
 from runner.judge.outcome import UNVERIFIED
 from runner.judge.state.occurrences import Event
 from runner.plan.model import Plan
@@ -56,16 +56,11 @@ class EarlyEnd:
         ]
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         closes_s = closes_at(plan, ())
-        recovery_windows = [status for status in pending if status.phase == "after"]
-        unopened_windows = {
-            expectation.name for expectation in self._scenario.expect if expectation.phase == "after"
-        } - {status.name for status in recovery_windows}
-        are_windows_finished = not unopened_windows and all(
-            status.state in ("held", "closed") for status in recovery_windows
-        )
+        are_windows_finished = self._are_recovery_windows_finished(pending)
         # Only the mode ``decided`` may end a run that has no violation.
         are_faults_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
-        if not violated and not (are_windows_finished and are_faults_over):
+        seems_decided = are_windows_finished and are_faults_over
+        if not (violated or seems_decided):
             return ""
         # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
         verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if violated else 0.0, stages=False)
@@ -73,15 +68,17 @@ class EarlyEnd:
             return "violated"
         # The judge has not confirmed this live violation of an ``always`` expectation, but it still may.
         may_fail = any(status.phase == "always" for status in violated)
-        if (
-            are_windows_finished
-            and are_faults_over
-            and not may_fail
-            and _is_certain(verdict, at, at - (closes_s or 0.0))
-        ):
+        if seems_decided and not may_fail and _is_certain(verdict, at, at - (closes_s or 0.0)):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
+
+    def _are_recovery_windows_finished(self, pending: Sequence[ExpectationStatus]) -> bool:
+        """Return whether every ``after`` expectation has a window, and all of those have held or closed."""
+        windows = [status for status in pending if status.phase == "after"]
+        expected = {expectation.name for expectation in self._scenario.expect if expectation.phase == "after"}
+        are_all_opened = expected <= {status.name for status in windows}
+        return are_all_opened and all(status.state in ("held", "closed") for status in windows)
 
 
 def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:

@@ -93,8 +93,7 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     """
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
-    # ``sampled`` is the time of the last sample, and ``risen`` that of the last node start or resume.
     awaits_sample_of_started_node = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
-    return since_s < MIN_OBSERVATION_S or (
-        (live.reachability.busy or awaits_sample_of_started_node) and since_s < MEASURED_WITHIN_S
-    )
+    if since_s < MIN_OBSERVATION_S:
+        return True
+    return (live.reachability.busy or awaits_sample_of_started_node) and since_s < MEASURED_WITHIN_S

@@ -13,7 +13,7 @@ def keep_running(
     live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: ReachabilityMonitor
 ) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-    # ``asked`` counts stop requests. Only a new one ends the wait.
+    # Only a new stop request ends the wait.
     stop_requests = live.stop.asked
     scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 

@@ -307,7 +307,7 @@ class LiveRun:
         """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
         time_limit_s = self._timeout_s = timeout_s or self._limit("time") or inf
         max_sample_gap_s = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
-        # ``seen`` is the arrival time of the last sample; the gap before the first one counts from now.
+        # The gap before the first sample counts from now.
         self.agent_events.seen = self.clock.now()
         while not self._ended:
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
@@ -355,8 +355,10 @@ class LiveRun:
         A reconnected host's events must be processed first, because its lease may have expired.
         """
         link = self.driver.link
-        # The difference is the hosts that are no longer awaited, but whose return has not been processed yet.
-        if not link.reachable or self.agent_events.lost - link.awaited:
+        if not link.reachable:
+            return
+        hosts_with_unprocessed_return = self.agent_events.lost - link.awaited
+        if hosts_with_unprocessed_return:
             return
         try:
             work()
@@ -386,9 +388,8 @@ class LiveRun:
         """Send the upcoming changes, and end the run once its last window has closed or it is decided."""
         self.reachability.run_due()
         self.scheduler.send_ahead()
-        if self._closes_cache[0] is not self.scheduler.plan:
-            self._closes_cache = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
-        closes_s, restart_delay_s = self._closes_cache[1], self.agent_events.restart_delay_s(self.clock.now())
+        closes_s = self._last_window_closes_s()
+        restart_delay_s = self.agent_events.restart_delay_s(self.clock.now())
         # Slow down far from any fault, unless measurements, readiness checks or probes need exact timers.
         is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
@@ -403,8 +404,9 @@ class LiveRun:
             # After host stalls, a failing run is observed for longer.
             overdue_s -= self._extension.seconds(self.clock.now())
         # Nodes that are still starting extend the run, by at most ``_start_wait_s``.
-        is_over = overdue_s >= 0 and not (overdue_s < self._start_wait_s and self.watch.awaits_start)
-        # An externally controlled (``led``) run is ended by its client instead.
+        awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
+        is_over = overdue_s >= 0 and not awaits_starting_nodes
+        # An externally controlled run is ended by its client instead.
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")
@@ -412,6 +414,14 @@ class LiveRun:
             self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
         ):
             self.end(early_end_reason, "")
+
+    def _last_window_closes_s(self) -> float | None:
+        """Return the timeline time at which the current plan's last window closes; None if unknown."""
+        cached_plan, closes_s = self._closes_cache
+        if cached_plan is not self.scheduler.plan:
+            closes_s = closes_at(self.scheduler.plan, self._scenario.expect)
+            self._closes_cache = self.scheduler.plan, closes_s
+        return closes_s
 
     def _set_quiet(self, quiet: bool) -> None:
         """Enter or leave a quiet period, in which the heartbeats and the event loop slow down."""
@@ -472,7 +482,8 @@ class LiveRun:
                 self.agent_events.dispatch(event)
             if self.lease.is_active:
                 self.if_reachable(self.lease.renew_if_due)
-            wait_s, at_least = 0.0, at_least - 1
+            wait_s = 0.0  # wait only for the first event
+            at_least -= 1
             if at_least <= 0 and self.clock.now() > slice_end:
                 break
         self._log_archive.poll_if_due()
@@ -523,8 +534,7 @@ class LiveRun:
     def is_abandoned(self) -> bool:
         """Whether the run ends because of a signal, a timeout or an error, so that no backlog is awaited.
 
-        A run that ended before its steady state also counts. A finished run whose network is kept
-        (``followed`` is set) does not.
+        A run that ended before its steady state also counts. A finished run whose network is kept does not.
         """
         if self.followed is not None:
             return False
@@ -597,8 +607,7 @@ class LiveRun:
 
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-        # Setting ``followed``, the plan as it was executed, marks the run as finished.
-        self.followed = self.scheduler.plan
+        self.followed = self.scheduler.plan  # this also marks the run as finished
         if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
             self.agent_events.drops_samples = False
             self.if_reachable(

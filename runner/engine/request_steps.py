@@ -62,10 +62,11 @@ class RequestSteps:
         self._requests.deliver_results()
         now = self._live.clock.now()
         for undo in self._pending_undos:
-            # ``due`` is infinite while a request is in flight. At the end of the run, no undo waits for its
-            # time.
-            if undo.due <= now or (self._is_ending and undo.due < inf):
-                undo.due, undo.attempts = inf, undo.attempts + 1
+            is_in_flight = undo.due == inf
+            # At the end of the run, no undo waits for its time.
+            if not is_in_flight and (undo.due <= now or self._is_ending):
+                undo.due = inf
+                undo.attempts += 1
                 self._send(undo.occurrence, undo.request, undo.nodes, partial(self._on_undo_result, undo))
 
     def undo_now(self) -> None:
@@ -104,12 +105,13 @@ class RequestSteps:
         def on_result(reply: Reply) -> None:
             if reply["status"] == "succeeded":
                 journal_membership(done=True)
-                self.left.difference_update(nodes if request.stake is not None and not request.leaves else ())
+                if request.stake is not None and not request.leaves:  # the nodes have rejoined
+                    self.left.difference_update(nodes)
             callback(reply)
 
         journal_membership(done=False)
-        # ``left`` has the nodes that were told to leave, until a later membership change brings them back.
-        self.left.update(nodes if request.leaves else ())
+        if request.leaves:
+            self.left.update(nodes)
         self._requests.send(request, nodes, on_result)
 
     def _on_first_result(self, undo: _Undo, reply: Reply) -> None:

@@ -137,7 +137,16 @@ class Triggers:
             return self._activate(plan, step, max(now + LEAD_S, opens_s))
         if now < opens_s:
             return plan, ""
-        finding = self._watch.evaluate(step.when, since=opens_s)
+        return self._start_if_condition_met(plan, step, step.when, opens_s, now)
+
+    def _start_if_condition_met(
+        self, plan: Plan, step: Step, condition: That, opens_s: float, now: float
+    ) -> tuple[Plan, str]:
+        """Start a step if its ``when`` condition, which is awaited since ``opens_s``, holds.
+
+        Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
+        """
+        finding = self._watch.evaluate(condition, since=opens_s)
         if finding.answer is Answer.HELD:
             if self._awaits_graph(step, now):
                 return plan, ""
@@ -160,7 +169,8 @@ class Triggers:
         gives them on the run clock.
         """
         if step.at is not None and start_s > due_s + REDRAW_S:
-            zero, is_protocol = self._clock.zero or 0.0, step.at.anchor in ("next", "nth")
+            zero = self._clock.zero or 0.0
+            is_protocol = step.at.anchor in ("next", "nth")
             due, start = zero + due_s, zero + start_s
             emit(self._write, PostponedEvent, step=step.name, due=due, start=start, protocol_time=is_protocol)
 
@@ -183,10 +193,14 @@ class Triggers:
 
         Watching starts then even if ``step``, which waits for that recovery, is due much later.
         """
-        fault_period = None if step in self._recoveries else earlier_faults(plan, step)
-        # ``fault_period`` is (first start, last end).
-        if fault_period is not None and now >= fault_period[1]:
-            self._recoveries[step] = RecoveryWait(plan, self._watch, *fault_period)
+        if step in self._recoveries:
+            return
+        fault_period = earlier_faults(plan, step)
+        if fault_period is None:
+            return
+        first_start_s, last_end_s = fault_period
+        if now >= last_end_s:
+            self._recoveries[step] = RecoveryWait(plan, self._watch, first_start_s, last_end_s)
 
     def _await_recovery(self, step: str, now: float) -> str:
         """Check whether the network has recovered from the steps listed before ``step``, and journal that.
@@ -209,7 +223,7 @@ class Triggers:
             )
         else:
             self._announce(f"start '{step}'", self._recoveries[step].unmet, now)
-        return missed and f"'{step}' was never started: {missed}"
+        return f"'{step}' was never started: {missed}" if missed else ""
 
     def _awaits_graph(self, step: Step, now: float) -> bool:
         """Return whether a due step should wait, because a graph that selects its targets is unknown.
@@ -247,13 +261,9 @@ class Triggers:
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
-            # Skip occurrences of other steps, and those that have not started or are about to end anyway.
-            # ``now + 1`` stands for "later" if an occurrence has no end.
-            if (
-                occurrence.step != step.name
-                or not occurrence.start_s <= now
-                or (occurrence.end_s or now + 1) <= now + LEAD_S
-            ):
+            if occurrence.step != step.name or occurrence.start_s > now:
+                continue
+            if occurrence.end_s and occurrence.end_s <= now + LEAD_S:  # it is about to end anyway
                 continue
             assert step.until is not None
             finding = self._watch.evaluate(step.until, since=occurrence.start_s)

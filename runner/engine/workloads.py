@@ -278,17 +278,8 @@ class WorkloadController:
             return
         warm_up = self._warm_ups[workload.load.name]
         warm_up.handle_event(event)
-        # Collect the acknowledged writes for the read-back, and for relaying if the workload is split across
-        # hosts or hand-overs. Note nodes that reject the credentials, so that those are refreshed.
         if event["event"] == "load":
-            is_split = workload.several_hosts or len(workload.ids) > 1
-            for node, update in event["nodes"].items():
-                if update.get("acked"):
-                    workload.acked.setdefault(node, []).append(update["acked"])
-                    if is_split and (workload.read_at or warm_up.needs_keys):
-                        self._unrelayed_acks.setdefault(workload.load.name, {})[node] = update["acked"]
-                if not self._stopped and (update.get("refused") or {}).keys() & {*AUTH_FAILURES}:
-                    self._refused.add(node)
+            self._collect_outcomes(workload, event["nodes"], needs_keys=warm_up.needs_keys)
         fields = {
             key: value for key, value in event.items() if key not in ("event", "at", "raw", "host", "seq")
         }
@@ -296,6 +287,24 @@ class WorkloadController:
         if workload.load.register and event["event"] == "load":
             fields["clock"] = self._host_clock(event, workload.timeout)
         relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
+
+    def _collect_outcomes(
+        self, workload: RunningWorkload, updates: Mapping[str, Any], *, needs_keys: bool
+    ) -> None:
+        """Collect each node's acknowledged writes, and note the nodes that reject the credentials.
+
+        The writes are kept for the read-back, and for relaying if the workload is split across hosts or
+        hand-overs. ``needs_keys`` is whether the warm-up still needs them.
+        """
+        is_split = workload.several_hosts or len(workload.ids) > 1
+        for node, update in updates.items():
+            if update.get("acked"):
+                workload.acked.setdefault(node, []).append(update["acked"])
+                if is_split and (workload.read_at or needs_keys):
+                    self._unrelayed_acks.setdefault(workload.load.name, {})[node] = update["acked"]
+            refusal_reasons = update.get("refused") or {}
+            if not self._stopped and any(reason in AUTH_FAILURES for reason in refusal_reasons):
+                self._refused.add(node)
 
     def _host_clock(self, event: Mapping[str, Any], timeout_s: float) -> HostClock:
         """Return the offset from the event's host clock to the run clock, with an error bound.

@@ -37,6 +37,7 @@ class Delivery:
         self.min_drain_s = 0.0
         """The minimum time to keep retrying at shutdown. An exporter sets it with the same attribute."""
         self.away = ""
+        """Why the target is unavailable; empty once a retry gets through."""
         """The reason that the target is currently unavailable; otherwise empty."""
         self._thread = threading.Thread(target=self._work, name=f"export {name}", daemon=True)
         self._thread.start()
@@ -89,7 +90,6 @@ class Delivery:
                 wake_after_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
                 self._record_attempt(0, _describe_error(error))
-                # ``away`` is the reason why the target is unavailable, until a retry gets through.
                 self.away = _describe_error(error)
                 self._back_off(error.after_s if isinstance(error, RetryableError) else None)
                 wake_after_s = 0.0
@@ -101,9 +101,17 @@ class Delivery:
                 self._record_attempt(0, f"{type(error).__name__}: {error}")
             else:
                 self._record_attempt(len(batch))
-            batch, self._backoff_s, self.away = None, FIRST_PAUSE_S, ""
-        # Close the exporter, retrying until it succeeds or the command stops waiting.
-        while exporter is not None:
+            batch = None
+            self._backoff_s = FIRST_PAUSE_S
+            self.away = ""
+        if exporter is None:
+            self._closed = True
+        else:
+            self._close_exporter(exporter)
+
+    def _close_exporter(self, exporter: Exporter) -> None:
+        """Close the exporter, retrying until it succeeds or the command stops waiting."""
+        while True:
             # Once the command has stopped waiting, do not try before the server's requested delay is over.
             if self._given_up.is_set() and time.monotonic() < self._retry_at:
                 return

@@ -82,7 +82,7 @@ class Metrics:
 
     def _forget(self, cutoff: float) -> None:
         """Drop the metrics of concurrent runs whose process exited before a Unix time."""
-        # Sequential runs have an empty key. ``left_at`` is the exit time, or None while the process runs.
+        # Sequential runs have an empty key.
         self._runs = {
             run_key: metrics
             for run_key, metrics in self._runs.items()
@@ -128,6 +128,7 @@ class RunMetrics:
     left_at: float | None = None
     """The exit time of the run's process, if it had its own process."""
     left: int | None = None
+    """The number of changes that could not be undone."""
     faults: ActiveFaults = field(default_factory=ActiveFaults)
     begun: Counter[str] = field(default_factory=Counter)
     sent: dict[tuple[str, str], int] = field(default_factory=dict)
@@ -140,7 +141,6 @@ class RunMetrics:
         if kind == "run" and event.get("run") != self.run.get("run"):
             self._reset(left=self.left)  # the next run may begin before the next scrape
             self.began = _unix_time(event)
-        # ``hit`` holds the active fault occurrences, and ``begun`` counts each step's activations.
         active_before = self.faults.hit
         self.faults.feed(event)
         for occurrence in self.faults.hit.keys() - active_before.keys():
@@ -150,7 +150,6 @@ class RunMetrics:
         elif kind == "load":
             self._count_requests(event)
         elif kind == "healed":
-            # The number of changes that could not be undone.
             self.left = len(event.get("left") or ())
         elif kind == "end":
             self.ended = _unix_time(event)
@@ -159,7 +158,6 @@ class RunMetrics:
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
                 self._reset()
-            # The time at which the run's process exited.
             self.left_at = _unix_time(event)
 
     def _reset(self, left: int | None = None) -> None:
@@ -174,7 +172,7 @@ class RunMetrics:
 
     def _count_requests(self, event: Event) -> None:
         """Count the sent requests and their outcomes from a workload's progress event."""
-        # ``sent`` is a running total. Outcomes are ranges of request numbers, and are added to ``answers``.
+        # ``sent`` is a running total. Outcomes are ranges of request numbers.
         for node, report in event["nodes"].items():
             self.sent[event["load"], node] = int(report["sent"])
             self.answers[event["load"], "acknowledged"] += _count_in_ranges([report.get("acked") or ""])

@@ -49,7 +49,8 @@ class Notices:
         run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
         # Of the waits between trials, announce only the first of a series for an unhealthy network.
         if kind == "waiting":
-            was_unhealthy, self._unhealthy = self._unhealthy, event["why"] == UNHEALTHY_NETWORK
+            was_unhealthy = self._unhealthy
+            self._unhealthy = event["why"] == UNHEALTHY_NETWORK
             if self._unhealthy and not was_unhealthy:
                 yield _campaign_notice(event)
             return
@@ -124,7 +125,7 @@ class _Run:
         ]
         for name in ended:
             yield self._fault_notice(event, "fault-ended", occurrences[name], self._announced_nodes.pop(name))
-        # Began: active (``hit``) and not yet announced.
+        # Began: active and not yet announced.
         for name, nodes in active.items():
             if name not in self._announced_nodes:
                 self._reported.add(name)

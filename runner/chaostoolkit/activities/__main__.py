@@ -40,15 +40,15 @@ ResultCallback = Callable[[dict[str, Any]], None]
 
 @dataclass
 class _Pending:
-    """A request in progress; ``then`` receives its result."""
+    """A request in progress. Writing to ``stop_fd`` cancels it."""
 
-    then: ResultCallback
-    stop: int
+    on_result: ResultCallback
+    stop_fd: int
     output: bytes = b""
 
 
 class ActivityServer:
-    """Reads requests from descriptor ``asks`` and responds on ``tells``; both are private to it."""
+    """Reads requests from ``request_fd`` and responds on ``response_fd``; both are private to it."""
 
     def __init__(self, asks: int, response_fd: int, world: chaoslib_adapter.ActivityContext) -> None:
         self._request_fd, self._response_fd = asks, response_fd
@@ -65,10 +65,7 @@ class ActivityServer:
         """Requests queued while the configuration is loading."""
 
     def serve(self) -> None:
-        """Serve requests until EOF, then kill all descendants except those kept by rollbacks.
-
-        A fork server's ``asks`` and ``tells`` are the descriptors of its request and response pipes.
-        """
+        """Serve requests until EOF, then kill all descendants except those kept by rollbacks."""
         partial_line = b""
         while True:
             ready = self._wait()
@@ -84,6 +81,10 @@ class ActivityServer:
                 *lines, partial_line = (partial_line + data).split(b"\n")
                 for line in lines:
                     self._dispatch(json.loads(line))
+        self._shut_down()
+
+    def _shut_down(self) -> None:
+        """End the guards and fork servers, and kill all descendants except those kept by rollbacks."""
         # Closing this pipe makes every guard kill its activity.
         os.close(self._liveness_write_fd)
         for fork_server in self._fork_servers.values():
@@ -101,8 +102,7 @@ class ActivityServer:
     def _wait(self) -> set[int]:
         """Wait for readable descriptors and return them. Also resume any supervisor that was stopped.
 
-        These are the request pipe, the response pipes of running tasks, and those of fork servers
-        (``tells``).
+        These are the request pipe, the response pipes of running tasks, and those of fork servers.
         """
         poll = select.poll()
         for descriptor in (
@@ -134,7 +134,7 @@ class ActivityServer:
         """Cancel all running activities, including those in fork servers."""
         for pending in self._pending.values():
             with suppress(OSError):  # already finished; its response is pending
-                os.write(pending.stop, b"\n")
+                os.write(pending.stop_fd, b"\n")
         for fork_server in self._fork_servers.values():
             fork_server.ask(message)
 
@@ -142,7 +142,8 @@ class ActivityServer:
         """Load the configuration and secrets, then any values from probes. Other requests wait meanwhile."""
 
         def finish(result: Mapping[str, Any]) -> None:
-            queued, self._queued = self._queued or [], None
+            queued = self._queued or []
+            self._queued = None
             self._respond(message, problem=result.get("why", ""), about=result.get("about", ""))
             for queued_message in queued:
                 self._dispatch(queued_message)
@@ -218,7 +219,6 @@ class ActivityServer:
             del self._fork_servers[modules]
             reaped_pids, _ = reap()
             self._guards -= reaped_pids
-            # ``owed`` holds the IDs of the requests that it never answered.
             responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.owed]
         for response in responses:
             self._respond(response, **response)
@@ -262,23 +262,23 @@ class ActivityServer:
         self._pending[guarded.answer] = _Pending(callback, guarded.stop)
 
     def _read_response(self, descriptor: int) -> None:
-        """Read the next chunk of a task's result. At EOF, pass the result to its callback (``then``)."""
+        """Read the next chunk of a task's result. At EOF, pass the result to its callback."""
         pending = self._pending[descriptor]
         data = os.read(descriptor, _CHUNK)
         pending.output += data
         if data:
             return
         os.close(descriptor)
-        os.close(pending.stop)
+        os.close(pending.stop_fd)
         del self._pending[descriptor]
         reaped_pids, _ = reap()
         self._guards -= reaped_pids
         if pending.output:
-            pending.then(json.loads(pending.output))
+            pending.on_result(json.loads(pending.output))
             return
         # The guard died without a result, and its children were reparented to this process.
         kill_descendants(self._supervisor_pids() | self._rollback_pids)
-        pending.then(_killed_result())
+        pending.on_result(_killed_result())
 
     def _respond(self, message: Message, **fields: Any) -> None:
         """Write the response to the request ``message`` as one JSON line, continuing after partial writes."""

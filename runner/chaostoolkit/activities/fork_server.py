@@ -46,7 +46,7 @@ def _connections() -> set[str]:
 
 @dataclass
 class ForkServer:
-    """A handle to a fork server. ``owed`` holds the IDs of its outstanding requests."""
+    """A handle to a fork server. ``unanswered_ids`` identifies its outstanding ``run`` requests."""
 
     pid: int
     asks: int
@@ -56,20 +56,14 @@ class ForkServer:
     _partial_line: bytes = b""
 
     def ask(self, message: Any) -> None:
-        """Write a request to the fork server's pipe (``asks``).
-
-        The ID of a ``run`` request stays in ``owed`` until its response arrives.
-        """
+        """Write a request to the fork server's pipe."""
         if message["do"] == "run":
             self.owed.add(message["id"])
         with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect
             os.write(self.asks, json.dumps(message).encode() + b"\n")
 
     def read_responses(self) -> list[dict[str, Any]] | None:
-        """Return the responses received, or None if the server has exited.
-
-        ``tells`` and ``asks`` are the response and request pipes. Answered requests leave the set ``owed``.
-        """
+        """Return the responses received, or None if the server has exited."""
         data = os.read(self.tells, _CHUNK)
         if not data:
             os.close(self.tells)

@@ -179,13 +179,11 @@ class _Export:
         Seatrial's actions start at their scheduled times and return once the fault is active. Third-party
         activities and their dependents start when the method reaches them, so pauses provide their timing.
 
-        ``foreign`` names the third-party activities, and ``reached`` collects the steps that start when
-        reached.
         """
         names = (step.name for step in self.scenario.timeline)
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
-        # ``unbounded_step`` is the last third-party activity, of unknown duration, that later steps wait for.
-        previous_start_s, previous_step, unbounded_step = 0.0, "", ""
+        previous_start_s, previous_step = 0.0, ""
+        unbounded_step = ""  # the last third-party activity, of unknown duration, that later steps wait for
         for start_s, step in in_order(self.scenario):
             if (schedule_fields := self._schedule_fields(step)) is not None:
                 func, arguments = arguments_of({**raw[step.name], **schedule_fields, "name": step.name})
@@ -207,14 +205,15 @@ class _Export:
                         f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown"
                     )
                 yield self._sequential_activity(step, raw[step.name], start_s - previous_start_s)
-                unbounded_step = step.name if step.name in self.foreign else unbounded_step
+                if step.name in self.foreign:
+                    unbounded_step = step.name
             previous_start_s, previous_step = start_s, step.name
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
         """Return field overrides for a step that can be scheduled, or None if it cannot be.
 
-        A Chaos Toolkit activity (``foreign``) cannot be scheduled. A step that is timed relative to an
-        unscheduled step (``reached``) can be only if its ``at`` can be rewritten without that step.
+        A Chaos Toolkit activity cannot be scheduled. A step that is timed relative to an
+        unscheduled step can be only if its ``at`` can be rewritten without that step.
         """
         if step.name in self.foreign:
             return None

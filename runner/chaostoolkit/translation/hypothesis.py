@@ -128,9 +128,9 @@ class Hypothesis:
             self.left_out.append(Omission("the hypothesis", "the experiment's runtime strategy skips it"))
             self.predicates = []
             return
-        # ``STEADY`` is the name under which the scenario defines the probes. Without timeline ``steps``,
-        # they can be checked only before the faults.
-        if not steps or strategy not in ("after-method-only", "during-method-only"):
+        # Without timeline steps, the probes can be checked only before the faults.
+        checks_before = not steps or strategy not in ("after-method-only", "during-method-only")
+        if checks_before:
             deadline_field = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
             self.expect.insert(0, {"before": "faults", **deadline_field, "that": STEADY})
         if steps and strategy not in ("before-method-only", "during-method-only"):

@@ -160,24 +160,39 @@ def _import_title(state: _Import) -> None:
         state.data["about"] = escape_dollars(description)
 
 
-def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
-    """Convert the method and hypothesis to ``timeline`` and ``expect``."""
-    raw_hypothesis = state.experiment.get("steady-state-hypothesis") or {}
-    hypothesis_fields = raw_hypothesis if isinstance(raw_hypothesis, Mapping) else {"probes": raw_hypothesis}
-    probes = hypothesis_fields.get("probes")
-    probes = probes if isinstance(probes, list) else []
+def _index_activities(state: _Import, probes: list[Any]) -> None:
+    """Index the experiment's probes, method and rollbacks by name, to resolve ``ref``."""
     rollbacks = state.experiment.get("rollbacks")
     all_activities = [
         *probes,
         *state.experiment["method"],
         *(rollbacks if isinstance(rollbacks, list) else []),
     ]
-    # Index the activities for ``ref``. The order is reversed so that the first of two equal names wins.
+    # The order is reversed so that the first of two equal names wins.
     state.activities |= {
         str(activity["name"]): activity
         for activity in reversed(all_activities)
         if isinstance(activity, Mapping) and activity.get("name")
     }
+
+
+def _add_probe_notes(state: _Import, hypothesis: Hypothesis, method: Method) -> None:
+    """Add the notes about probes that behave differently in a scenario."""
+    if hypothesis.predicates:
+        state.notes += hypothesis.notes
+    if any(predicate["probe"]["provider"]["type"] == "http" for predicate in hypothesis.predicates):
+        state.notes.append(UNREACHABLE_NOTE)
+    if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):
+        state.notes.append(FAILED_PROBE_NOTE)
+
+
+def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
+    """Convert the method and hypothesis to ``timeline`` and ``expect``."""
+    raw_hypothesis = state.experiment.get("steady-state-hypothesis") or {}
+    hypothesis_fields = raw_hypothesis if isinstance(raw_hypothesis, Mapping) else {"probes": raw_hypothesis}
+    probes = hypothesis_fields.get("probes")
+    probes = probes if isinstance(probes, list) else []
+    _index_activities(state, probes)
     arguments = seatrial_activities.Arguments.of(state.experiment)
     names = third_party.Names(reserved_names | seatrial_activities.names(state.experiment["method"]))
     method = Method(names, state.activities, state.left_out, arguments)
@@ -195,11 +210,7 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
         reason = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
         state.omit(f"the strategy '{strategy}' of the hypothesis", reason)
     hypothesis.add_expectations(strategy, method.steps, method.pause_s)
-    state.notes += hypothesis.notes if hypothesis.predicates else ()
-    if any(predicate["probe"]["provider"]["type"] == "http" for predicate in hypothesis.predicates):
-        state.notes.append(UNREACHABLE_NOTE)
-    if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):
-        state.notes.append(FAILED_PROBE_NOTE)
+    _add_probe_notes(state, hypothesis, method)
     for key in hypothesis_fields:
         if key not in ("title", "probes"):
             state.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")

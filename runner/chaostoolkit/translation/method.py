@@ -99,8 +99,10 @@ class Method:
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
             # A step without its own timing follows the previous one, and takes the start condition
             # (``self.until``) of a preceding ``wait``.
-            timing = {} if "at" in step or "when" in step else {"at": self.next_start(before_s), **self.until}
-            self.until = {} if timing else self.until
+            timing = {}
+            if "at" not in step and "when" not in step:
+                timing = {"at": self.next_start(before_s), **self.until}
+                self.until = {}
             self.steps.append({**timing, **step, "name": name})
             self.anchor, self.pause_s = name, after_s
 
@@ -146,9 +148,10 @@ class Method:
 
 def _pauses(raw: Any) -> tuple[float, float, dict[str, Any]]:
     """Return the pauses before and after in seconds, plus unresolved ones such as ``${pause}``."""
-    pauses = raw if isinstance(raw, Mapping) else {}
-    numeric = {k: v for k, v in pauses.items() if isinstance(v, int | float) and v >= 0}
-    unresolved = {k: v for k, v in pauses.items() if k not in numeric and v is not None}
-    if raw is not None and not isinstance(raw, Mapping):
+    if raw is None:
+        return 0.0, 0.0, {}
+    if not isinstance(raw, Mapping):
         return 0.0, 0.0, {"pauses": raw}
+    numeric = {k: v for k, v in raw.items() if isinstance(v, int | float) and v >= 0}
+    unresolved = {k: v for k, v in raw.items() if k not in numeric and v is not None}
     return numeric.get("before", 0.0), numeric.get("after", 0.0), {"pauses": unresolved} if unresolved else {}

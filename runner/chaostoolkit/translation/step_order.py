@@ -66,7 +66,9 @@ def without(step: Step, other: Step) -> Moment | None:
     is in protocol units such as blocks.
     """
     at, base = step.at, other.at
-    if at is None or at.anchor != "start" or base is None or base.plus.is_protocol or at.plus.is_protocol:
+    if at is None or at.anchor != "start" or base is None:
+        return None
+    if base.plus.is_protocol or at.plus.is_protocol:
         return None
     offset_s = base.sign * base.plus.seconds() + at.sign * at.plus.seconds()
     return replace(base, plus=Duration(round(abs(offset_s), 3)), sign=1 if offset_s >= 0 else -1)

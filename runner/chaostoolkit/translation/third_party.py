@@ -120,6 +120,7 @@ class Names:
         base = name = slug or otherwise
         number = 2
         while name in self.taken:
-            name, number = f"{base}_{number}", number + 1
+            name = f"{base}_{number}"
+            number += 1
         self.taken.add(name)
         return name

@@ -26,7 +26,9 @@ def try_fast_inject(arguments: Sequence[str]) -> int | None:
     if arguments[:1] != ["inject"]:
         return None
     options = {"--run": os.environ.get(RUN_VARIABLE), "--seed": None}
-    step_arguments, json, remaining = [], False, iter(arguments[1:])
+    step_arguments = []
+    json = False
+    remaining = iter(arguments[1:])
     for argument in remaining:
         name, equals, value = argument.partition("=")
         if name in options:
@@ -40,7 +42,8 @@ def try_fast_inject(arguments: Sequence[str]) -> int | None:
         else:
             step_arguments.append(argument)
     step, seed = _step_text(step_arguments), options["--seed"]
-    if step is None or not (seed is None or (seed.isascii() and seed.isdigit())):
+    is_seed_valid = seed is None or (seed.isascii() and seed.isdigit())
+    if step is None or not is_seed_valid:
         return None
     return inject(step, options["--run"], None if seed is None else int(seed), json=json)
 

@@ -83,18 +83,22 @@ class TimelineRequests:
         A step without ``at`` starts, or awaits its condition, from now. The client's times count from the
         timeline time ``since_s``. Raises RequestRefused for a duplicate name or a start in the past.
         """
-        live, now, earliest_start = self._live, self._now(), self._earliest_start()
-        plan, since_s = live.scheduler.plan, float(message.get("since_s") or 0.0)
+        live = self._live
+        now, earliest_start = self._now(), self._earliest_start()
+        plan = live.scheduler.plan
+        since_s = float(message.get("since_s") or 0.0)
         used_names = {step.name for step in plan.scenario.timeline}
         used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
-        # ``whose`` is the ID of a client session, and ``present`` maps each open session to its steps.
+        # ``whose`` is the ID of the client's session, if it has one.
         session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
         if session_steps is None:
             raise RequestRefused("the experiment is over")
         for step in steps:
-            step.setdefault("at", f"{(now if 'when' in step else earliest_start) - since_s:.3f}s")
-            if step.setdefault("name", _unused_name(used_names)) in used_names:
+            default_start = now if "when" in step else earliest_start
+            step.setdefault("at", f"{default_start - since_s:.3f}s")
+            step.setdefault("name", _unused_name(used_names))
+            if step["name"] in used_names:
                 raise RequestRefused(
                     f"a step named '{step['name']}' already exists: choose another name (a later experiment"
                     " can reuse the name once that step has ended)"
@@ -105,7 +109,7 @@ class TimelineRequests:
             steps,
             since_s=since_s,
             seed=message.get("seed"),
-            # Only an externally controlled (``led``) run keeps its blast radius and quorum limits.
+            # Only an externally controlled run keeps its blast radius and quorum limits.
             unlimited=not live.run_control.led,
         )
         new_step_names = {step["name"] for step in steps}
@@ -129,7 +133,9 @@ class TimelineRequests:
 
         Reply with an error if the step does not exist or will never start.
         """
-        live, name, was_over = self._live, str(message.get("step")), self._live.over
+        live = self._live
+        name = str(message.get("step"))
+        was_over = live.over  # on a kept network, steps start although the run is over
 
         def try_reply() -> bool:
             history, plan = live.watch.history, live.scheduler.plan
@@ -210,10 +216,7 @@ class TimelineRequests:
         self._end_faults_and_reply(edits.end_faults(plan, at), at, reply)
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """End a session's active faults and cancel its pending steps.
-
-        ``whose`` is the session's ID, and ``present`` maps each open session to the names of its steps.
-        """
+        """End a session's active faults and cancel its pending steps. ``whose`` is the session's ID."""
         live, at = self._live, self._earliest_start()
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         self._end_faults_and_reply(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
@@ -254,14 +257,17 @@ class TimelineRequests:
         ``closes_s`` is that time on the timeline, or None if it is not known yet.
         """
         live = self._live
-        # ``followed`` is the plan as it was executed. Use it once an externally controlled (``led``) run has
-        # ended.
-        plan = live.followed if live.followed is not None and live.run_control.led else live.scheduler.plan
+        plan = live.scheduler.plan
+        # Keeping the network clears the scheduler's faults, but the run's client still asks about them.
+        if live.run_control.led and live.followed is not None:
+            plan = live.followed
         expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.load_document(
             {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
         )
-        now, is_over = self._now(), live.over and live.run_control.led
+        now = self._now()
+        # A kept network outlives its run, so only an externally controlled run is over for its client.
+        is_over = live.over and live.run_control.led
         closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
         reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
 
@@ -293,25 +299,28 @@ class TimelineRequests:
         self, expectation: Expectation, requested_at: float, reply: Reply
     ) -> Callable[[], bool]:
         """Return a poll function that replies once the expectation has held long enough or timed out."""
-        live, units = self._live, self._live.scheduler.plan.scenario.network.units
+        live = self._live
+        units = live.scheduler.plan.scenario.network.units
         within_s, hold_s = within_and_hold(expectation, units, live.watch.history.hold_s())
-        # Holds at most one item: the time of the sample since which the expectation has held.
-        held_since: list[float] = []
+        deadline = requested_at + within_s
+        held_since: float | None = None
 
         def try_reply() -> bool:
-            now, snapshot = live.clock.now(), live.watch.history.snapshot
+            nonlocal held_since
+            now = live.clock.now()
+            snapshot = live.watch.history.snapshot
             result = live.watch.evaluate(expectation.that, since=live.clock.timeline(requested_at))
             if result.answer is not Answer.HELD or snapshot is None:
-                held_since.clear()
-            elif not held_since:
-                held_since.append(snapshot.t)
-            if held_since and snapshot is not None and snapshot.t - held_since[0] >= hold_s:
-                reply({"verdict": "held", "reason": result.reason})
-                return True
+                held_since = None
+            else:
+                if held_since is None:
+                    held_since = snapshot.t
+                if snapshot.t - held_since >= hold_s:
+                    reply({"verdict": "held", "reason": result.reason})
+                    return True
             # Past the deadline, keep waiting only if the condition became true in time and still is.
-            if now > requested_at + within_s and not (
-                held_since and held_since[0] <= requested_at + within_s
-            ):
+            began_in_time = held_since is not None and held_since <= deadline
+            if now > deadline and not began_in_time:
                 verdict = "unknown" if result.answer is Answer.UNKNOWN else "violated"
                 reply(
                     {
@@ -335,12 +344,14 @@ class TimelineRequests:
             if live.clock.zero is None:
                 self._refuse_if_over()
                 return False
-            # ``followed`` is set if the network was kept after its run; earlier sessions may have left steps.
+            # On a network that was kept after its run, earlier sessions may have left steps.
             if live.followed is not None:
                 self._forget_finished_steps()
             # A message with ``whose`` opens a client session with that ID.
-            session = {key: value for key, value in message.items() if key == "whose"}
-            live.run_control.present |= {str(session_id): set() for session_id in session.values()}
+            session = {}
+            if "whose" in message:
+                session["whose"] = message["whose"]
+                live.run_control.present[str(message["whose"])] = set()
             reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **session})
             return True
 
@@ -382,25 +393,25 @@ class TimelineRequests:
         interrupt_reason = str(message.get("why") or "")
         failure_reasons = "; ".join(map(str, message.get("failed") or ()))
         if not live.over:
-            scenario, added_expectations = (
-                edits.with_actual_durations(live.scheduler.plan),
-                message.get("expect") or (),
-            )
+            scenario = edits.with_actual_durations(live.scheduler.plan)
+            added_expectations = message.get("expect") or ()
             live.judged = edits.with_expectations(
                 scenario, added_expectations, skipped=bool(message.get("skipped"))
             )
             if failure_reasons and not interrupt_reason:
                 emit(live.write, TriggerEvent, step="", when=failure_reasons, met=False)
-        live.end(
-            "interrupt" if interrupt_reason else "abort" if failure_reasons else "plan",
-            interrupt_reason or failure_reasons,
-        )
+        if interrupt_reason:
+            live.end("interrupt", interrupt_reason)
+        elif failure_reasons:
+            live.end("abort", failure_reasons)
+        else:
+            live.end("plan", "")
 
-        # ``followed``, the plan as it was executed, is set once the run has ended.
         def try_reply() -> bool:
-            if live.followed is not None:
+            is_finished = live.followed is not None
+            if is_finished:
                 reply({})
-            return live.followed is not None
+            return is_finished
 
         self._defer(try_reply, reply)
 

@@ -77,12 +77,13 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
     if not tips:
         return []
     median = tips[(len(tips) - 1) // 2]
-    lowest_height = min(median, max(1, min(chain.first for chain in chains if chain.first is not None)))
-    # ``tips[-2:][0]`` is the second highest tip, or the only one.
+    first_height = min(chain.first for chain in chains if chain.first is not None)
+    lowest_height = min(median, max(1, first_height))
+    second_highest = tips[-2] if len(tips) > 1 else tips[0]
     return [
         tips[0],
         median,
-        tips[-2:][0],
+        second_highest,
         *(lowest_height + (median - lowest_height) * i // SPREAD for i in range(SPREAD)),
     ]
 
@@ -90,7 +91,9 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
 class _NodeAudit:
     def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
         assert chain.lookup is not None
-        self._fact, self._query, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
+        self._fact = chain.fact
+        self._query = chain.lookup.question
+        self._slots = chain.slots.fresh_copy()
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
         self._heights = [
@@ -109,7 +112,9 @@ class _NodeAudit:
         if self._failures >= MAX_FAILURES:
             return None
         control_height = self._slots.next_height()
-        return self._queue.pop(0) if control_height is None and self._queue else control_height
+        if control_height is not None:
+            return control_height
+        return self._queue.pop(0) if self._queue else None
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         """Return this node's request for the block at ``height``."""
@@ -117,9 +122,14 @@ class _NodeAudit:
 
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
         """Record the block hash in a response, or why it has none, and continue the empty-slot check."""
-        key, query, status = self._query.key, QueryState(self._query, patience=1), response["status"]
+        key, status = self._query.key, response["status"]
+        query = QueryState(self._query, patience=1)
         # Parse the response as a polled one, by wrapping it in a minimal sample.
-        outcome = 200 <= status < 300 or (f"status {status}" if status else response.get("why", ""))
+        outcome: bool | str
+        if 200 <= status < 300:
+            outcome = True
+        else:
+            outcome = f"status {status}" if status else response.get("why", "")
         sample = {
             "answers": {key: outcome},
             "bodies": {key: response.get("body", "")},
@@ -130,8 +140,8 @@ class _NodeAudit:
         if result == "found":
             self._hashes[height] = dict(query.points(self._fact))[height]
         else:
-            # A status of 0 means that the node did not respond at all.
-            self._failures += not status
+            if not status:  # the node did not respond at all
+                self._failures += 1
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"

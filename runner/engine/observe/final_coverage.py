@@ -23,7 +23,9 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
     with suppress(LinkError):
         emit(live.write, WatchedEvent, **live.driver.link.request("watched", within_s=5.0))
     with suppress(LinkError):
-        while not (logs.drain(until) or live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S):
+        while not logs.drain(until):
+            if live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S:
+                break
             live.process_events(0)
     with suppress(LinkError):
         logs.fetch_excerpts()

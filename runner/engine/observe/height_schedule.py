@@ -92,7 +92,8 @@ class HeightSchedule:
         chosen: dict[str, int | str] = {}
         # Two facts may share one query, and the later choice wins. Reverse the order every two rounds, so
         # that they take turns.
-        for fact, chains, common in self._layers[:: -1 if self._round % 4 < 2 else 1]:
+        is_reversed = self._round % 4 < 2
+        for fact, chains, common in reversed(self._layers) if is_reversed else self._layers:
             for query, height in self._heights(fact, chains, common, t):
                 if query is not None and height is not None:
                     chosen[query.question.key] = query.question.height(height)
@@ -103,9 +104,8 @@ class HeightSchedule:
     ) -> Iterator[tuple[QueryState | None, int | None]]:
         """Yield queries with a height each; a later height for the same query takes precedence.
 
-        A node's ``lookup`` is its main query by height, and ``spare`` one that only re-reads known blocks.
-        Re-reads and empty-slot checks come first. Nodes whose main query is still free get a common height,
-        at which they can be compared.
+        Re-reads and empty-slot checks come first. Nodes whose main query by height (``lookup``) is still free
+        get a common height, at which they can be compared.
         """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
@@ -116,17 +116,14 @@ class HeightSchedule:
         free_nodes = set()
         for node in tips:
             chain = chains[node]
-            control_height, reread_height = chain.slots.next_height(), chain.reread_height(t)
+            control_height = chain.slots.next_height()
+            reread_height = chain.reread_height(t)
             yield chain.spare or chain.lookup, reread_height
             yield chain.lookup, control_height
             yield from chain.next_batch()
-            # The main query is free if it may compare nodes, has no empty-slot check to make, and is not
-            # needed for a re-read.
-            if (
-                chain.lookup is not chain.spare
-                and control_height is None
-                and (chain.spare or reread_height is None)
-            ):
+            can_compare = chain.lookup is not chain.spare
+            is_needed_for_reread = chain.spare is None and reread_height is not None
+            if can_compare and control_height is None and not is_needed_for_reread:
                 free_nodes.add(node)
         if free_nodes:
             reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}

@@ -32,25 +32,32 @@ class LoggedValues:
         ``skipped`` means that the agent dropped earlier lines of this query.
         """
         values = {name: value for name, value in found.items() if self._source.get(name) is query}
-        # Facts are derived only if the line provided at least one value.
-        for derived_query in self._derived if values else ():
+        if not values:
+            return
+        self._add_derived_facts(values)
+        if skipped:
+            self._skipped.update(values)
+        is_repeat = bool(self._lines) and self._lines[-1] == values
+        if not is_repeat:
+            self._lines.append(values)
+
+    def _add_derived_facts(self, values: dict[str, Any]) -> None:
+        """Add to one line's ``values`` the facts that can be derived from that line alone."""
+        for derived_query in self._derived:
             # Inputs from different lines may belong to different blocks, so only whole lines are used.
             absent = self._source.keys() - values.keys()
             for name, value in derived_query.question.observer.reading(json.dumps(values)).facts.items():
                 missing_inputs = inputs_of(derived_query.question.ask.facts[name], absent)
                 if value is not None and self._source[name] is derived_query and not missing_inputs:
                     values[name] = value
-        if skipped:
-            self._skipped.update(values)
-        if values and self._lines[-1:] != [values]:
-            self._lines.append(values)
 
     def take(self, sampled: Mapping[str, Any]) -> tuple[list[dict[str, Any]], list[str]]:
         """Return and reset the facts of each line, and the names of facts for which lines were dropped.
 
         No lines are returned if the ``sampled`` facts already show all their values.
         """
-        lines, skipped, self._lines, self._skipped = self._lines, sorted(self._skipped), [], set()
+        lines, self._lines = self._lines, []
+        skipped, self._skipped = sorted(self._skipped), set()
         # A fact whose last reported line differed from the sample is reported again, even if they now agree.
         if not any(
             name in self._differs_from_sample or sampled.get(name) != value

@@ -21,12 +21,13 @@ class NodeChain:
         self.fact = fact
         self._sources = [query for query in queries if fact in query.question.observer.points]
         self.layer = next((query.question.ask.layer for query in self._sources), "")
-        self._lookups = [query for query in self._sources if query.question.about is not None]
+        self._lookups = [query for query in self._sources if query.question.is_by_height]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
         self.spare = next((query for query in self._lookups if query.question.on_demand), None)
         """A query by height that is not used for comparing nodes."""
-        self._has_tip_query = any(query.question.about is None for query in self._sources)
+        self._has_tip_query = any(not query.question.is_by_height for query in self._sources)
+        # The head may be reorganised, so its earlier blocks matter only if a predicate compares them.
         self._anchored = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
         # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
@@ -54,18 +55,24 @@ class NodeChain:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
         self.anchors.restarted(t)
         self._batches.restarted()
-        self.slots, self.tip, self.reached = EmptySlots(), None, None
+        self.slots = EmptySlots()
+        self.tip = self.reached = None
 
     def update(self, facts: Mapping[str, Any], t: float) -> None:
         """Update the chain from the node's current facts, and correct the blocks it returned by height."""
-        # A point is [height, hash].
-        point = facts.get(self.fact)
+        self._update_tip(facts, t)
+        self._correct_lookups()
+
+    def _update_tip(self, facts: Mapping[str, Any], t: float) -> None:
+        """Take the node's latest block and height from its facts."""
+        point = facts.get(self.fact)  # [height, hash]
+        block_height = None
         if isinstance(point, list):
             self._point = point
+            block_height = point[0]
             if self._tracer is not None:
-                self._tracer.saw_tip((point[0], point[1]), t)
-        # Without a query for the tip block, the ``height`` fact gives the tip.
-        tip = (point[0] if isinstance(point, list) else None) if self._has_tip_query else facts.get("height")
+                self._tracer.saw_tip((block_height, point[1]), t)
+        tip = block_height if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.reached:
             self.reached = self.tip
@@ -74,8 +81,9 @@ class NodeChain:
             self.slots.saw_tip(self.tip)
             if self._batch:
                 self._batches.saw_tip(self.tip)
-        # ``asked`` is the height that a query requested, and ``fresh`` has the blocks of its latest response.
-        # Heights that are proved to be empty slots are added to those blocks as ``EMPTY``.
+
+    def _correct_lookups(self) -> None:
+        """Add proven empty slots to the blocks that were read by height, and drop blocks above the tip."""
         batch = {query.asked: query.result(self.fact) for query in self._batch if query.asked is not None}
         empty_heights = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
@@ -83,7 +91,8 @@ class NodeChain:
                 continue
             points = lookup.fresh.get(self.fact, [])
             if lookup.question.batched:
-                points += [[lookup.asked, EMPTY]] if lookup.asked in empty_heights else []
+                if lookup.asked in empty_heights:
+                    points.append([lookup.asked, EMPTY])
             elif (empty_height := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
                 points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
@@ -123,7 +132,9 @@ class NodeChain:
         self._anchors_first = not self._anchors_first
         if height is None and (self._anchors_first or self._tracer is None):
             height = self.anchors.routine_height(self.tip, t)
-        return self._tracer.next_height(self.tip) if height is None and self._tracer else height
+        if height is None and self._tracer:
+            height = self._tracer.next_height(self.tip)
+        return height
 
     def next_batch(self) -> list[tuple[QueryState, int]]:
         """Choose the heights to read together, each with its query."""

@@ -10,7 +10,7 @@ import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from faults.agent.monitor.queries.model import NOT_SENT
 from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
@@ -38,6 +38,12 @@ node.
 """
 
 WallOf = Callable[[str, float], float]
+
+
+class _ParsedResponse(NamedTuple):
+    body: str
+    requested_height: int | None
+    reading: Reading
 
 
 @dataclass
@@ -73,15 +79,11 @@ class QueryState:
     _body: str = ""
     _awaited: int = 0
     """Number of consecutive samples without a response."""
-    _read: tuple[str, int | None, Reading] | None = None
-    """The last parsed response: its body, the requested height, and the resulting reading."""
+    _read: _ParsedResponse | None = None
+    """The last parsed response."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
-        """Update this query's state from the sample at ``t``, and return whether anything changed.
-
-        ``answers`` is whether the node responds, ``asked`` the block height requested, ``fresh`` the new
-        blocks, and ``dated`` whether the facts are older than the sample.
-        """
+        """Update this query's state from the sample at ``t``, and return whether anything changed."""
         key = self.question.key
         if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
             return False  # the usual case, at every node of a large network
@@ -98,12 +100,9 @@ class QueryState:
         sent_at = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
         self.dated = self.always_dated or sent_at is not None
-        if self.question.about is not None:
-            # A query by height: record the requested height. Status 404 means that there is no such block.
-            self.asked, self._absent = (
-                _height_as_int(sample.get("asked", {}).get(key)),
-                outcome == "status 404",
-            )
+        if self.question.is_by_height:
+            self.asked = _height_as_int(sample.get("asked", {}).get(key))
+            self._absent = outcome == "status 404"
         # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
         if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
             self._set_status(None, limit_reason)
@@ -119,23 +118,19 @@ class QueryState:
 
     @property
     def failed(self) -> bool:
-        """Whether there is no usable response, or only one with an error.
-
-        The error is that of the reading, the last item of ``_read``.
-        """
-        return not self.answers or bool(self._read and self._read[2].error)
+        """Whether there is no usable response, or only one with an error."""
+        return not self.answers or bool(self._read and self._read.reading.error)
 
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
-        # ``fresh`` has only new blocks. For a query that is not by height (``asked`` is None), take all
-        # blocks of the parsed response, which is the last item of ``_read``, and the tip.
+        # A response that was not requested by height also lists known blocks, and the tip.
         if self.asked is None and self.responded and self._read is not None:
-            points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
+            points = [*self._read.reading.points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
-        """Return ``found``, ``absent`` or ``failed`` for the block at the requested height (``asked``)."""
+        """Return ``found``, ``absent`` or ``failed`` for the block at the requested height."""
         if any(height == self.asked for height, _ in self.points(fact)):
             return "found"
         return "absent" if self._absent else "failed"
@@ -143,10 +138,10 @@ class QueryState:
     def read_again(self) -> None:
         """Treat the blocks of the next response as new, even if its body is unchanged.
 
-        A query by height (``about`` is set) also forgets the block that it last returned.
+        A query by height also forgets the block that it last returned.
         """
         self._read = None
-        if self.question.about is not None:
+        if self.question.is_by_height:
             self.facts = {}
 
     def discard(self, before: float) -> None:
@@ -155,8 +150,10 @@ class QueryState:
         ``before`` is the restart time. A regular query (not by height) then counts as unanswered again.
         """
         if self.sent < before:
-            self._read, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
-            if self.answers and self.question.about is None:
+            self._read = self.asked = None
+            self.responded = False
+            self.facts, self.fresh = {}, {}
+            if self.answers and not self.question.is_by_height:
                 self._set_status(None, NO_RESPONSE_YET)
 
     def _observer_limit_reason(self, outcome: str) -> str:
@@ -167,8 +164,8 @@ class QueryState:
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         """Extract the facts and blocks from a response body, and set the query's status."""
-        # ``_read`` caches (body, requested height, reading) of the previous response.
-        key, old_points = self.question.key, self._read[2].points if self._read else None
+        key = self.question.key
+        old_points = self._read.reading.points if self._read else None
         try:
             reading = self._reading()
         except InvalidResponse as error:
@@ -187,7 +184,7 @@ class QueryState:
             and abs(new_offset - old_offset) < CLOCK_JITTER_S
         ):
             facts["clock_error"] = old_offset
-        # ``fresh`` gets the blocks of a changed response, and of every response to a query by height.
+        # Blocks count as new if the response has changed, or was requested by height.
         if reading.points is not old_points or self.asked is not None:
             self.fresh = {name: list(points) for name, points in reading.points.items()}
         # A query by height: a success or a "no such block" error means that a missing block does not exist.
@@ -211,13 +208,13 @@ class QueryState:
     def _on_missed_poll(self) -> bool:
         """Handle a sample without a response to this query; return whether its state changed.
 
-        At first the facts are only marked as older than the sample (``dated``). After ``patience`` such
-        samples in a row they expire; otherwise a hung node's old facts would count until the query timed out.
+        At first the facts are only marked as older than the sample. After too many such samples in a row they
+        expire; otherwise a hung node's old facts would count until the query timed out.
         """
         self._awaited += 1
         # Queries by height are sent only on demand, so they never expire. A query that has failed or never
         # responded keeps its status.
-        if self.question.about is not None or not (self.heard and self.answers):
+        if self.question.is_by_height or not (self.heard and self.answers):
             return False
         if self._awaited >= self.patience:
             self._set_status(None, NO_RESPONSE_YET)
@@ -228,7 +225,7 @@ class QueryState:
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
         """Record blocks fetched by height as history, and keep the highest as the fact's value.
 
-        The blocks go into ``fresh``. A block is [height, hash]; other facts are returned unchanged.
+        The blocks go into ``new_points``. A block is [height, hash]; other facts are returned unchanged.
         """
         result = dict(facts)
         for name, value in facts.items():
@@ -238,15 +235,13 @@ class QueryState:
         return result
 
     def _reading(self) -> Reading:
-        """Parse the latest response body, reusing the result if the body and requested height are the same.
-
-        ``_read`` caches (body, requested height, parsed response).
-        """
-        if self._read is None or self._read[0] is not self._body or self._read[1] != self.asked:
-            previous_reading = self._read[2] if self._read else None
-            reading = self.question.observer.reading(self._body, self.asked, previous_reading)
-            self._read = self._body, self.asked, reading
-        return self._read[2]
+        """Parse the latest response body, reusing the result if the body and requested height are the same."""
+        cached = self._read
+        if cached and cached.body is self._body and cached.requested_height == self.asked:
+            return cached.reading
+        reading = self.question.observer.reading(self._body, self.asked, cached.reading if cached else None)
+        self._read = _ParsedResponse(self._body, self.asked, reading)
+        return reading
 
     def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
         """Set whether the node responds (None if unknown), the error text, and the current facts."""
@@ -334,9 +329,7 @@ def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
 
     Direct queries come first, then queries by height, and derived facts last.
     """
-    return sorted(
-        queries, key=lambda query: (query.question.ask.is_derived, query.question.about is not None)
-    )
+    return sorted(queries, key=lambda query: (query.question.ask.is_derived, query.question.is_by_height))
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
@@ -344,20 +337,19 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
 
     A derived fact is as old as its oldest input, including an input that a response lacked.
     """
-    # An infinite time stands for "as recent as the sample". ``lacking`` has a time for every fact that a
-    # query should provide, whether it did or not. In both, the query with precedence wins.
+    # An infinite time stands for "as recent as the sample". The query with precedence wins.
     times: dict[str, float] = {}
-    lacking: dict[str, float] = {}
+    declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
     for state in by_precedence(states):
         if state.question.ask.is_derived:
-            input_times = lacking | times
+            input_times = declared_times | times
             for name in state.facts:
                 inputs = inputs_of(state.question.ask.facts[name], input_times)
                 times.setdefault(name, min((input_times[fact] for fact in inputs), default=math.inf))
         else:
             observed_at = state.sent if state.dated else math.inf
             times = dict.fromkeys(state.facts, observed_at) | times
-            lacking = dict.fromkeys(state.question.observer.facts, observed_at) | lacking
+            declared_times = dict.fromkeys(state.question.observer.facts, observed_at) | declared_times
     return {name: observed_at for name, observed_at in times.items() if observed_at < math.inf}
 
 
@@ -375,6 +367,21 @@ def _derive_facts(
     }
 
 
+def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_height: object) -> None:
+    """Remove from a query by height the facts that a tip query provides, and blocks above the tip."""
+    # An old block must not stand in for a tip whose own query failed.
+    tip_facts = {
+        fact for other in states if not other.question.is_by_height for fact in other.question.observer.points
+    }
+    state.facts = {name: value for name, value in state.facts.items() if name not in tip_facts}
+    if state.facts and isinstance(tip_height, int):
+        state.facts = {
+            name: value
+            for name, value in state.facts.items()
+            if not isinstance(value, list) or value[0] <= tip_height
+        }
+
+
 def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """Merge the facts of all queries; the first query that reports a fact wins.
 
@@ -383,26 +390,8 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """
     merged: dict[str, Any] = {}
     for state in by_precedence(states):
-        # ``about`` is set for a query by height.
-        if state.question.about is not None and state.facts:
-            # An old block must not stand in for a tip whose own query failed.
-            tip_facts = {
-                fact
-                for other in states
-                if other.question.about is None
-                for fact in other.question.observer.points
-            }
-            state.facts = {name: value for name, value in state.facts.items() if name not in tip_facts}
-        if (
-            state.question.about is not None
-            and state.facts
-            and isinstance(tip_height := merged.get("height"), int)
-        ):
-            state.facts = {
-                name: value
-                for name, value in state.facts.items()
-                if not isinstance(value, list) or value[0] <= tip_height
-            }
+        if state.question.is_by_height and state.facts:
+            _drop_outranked_blocks(state, states, tip_height=merged.get("height"))
         if state.question.ask.is_derived:
             state.facts = _derive_facts(state, merged, states)
         for name, value in state.facts.items():

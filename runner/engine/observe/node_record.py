@@ -29,13 +29,13 @@ class NodeRecord:
         self._name, self.queries = name, queries
         self._polled = [query for query in queries if query.question.is_polled]
         # Track a chain for each block fact that is queried by height, is ``finalized``, or is watched.
-        followed = {
+        chain_facts = {
             fact
             for query in self._polled
             for fact in query.question.observer.points
-            if query.question.about is not None or fact == "finalized" or fact in watched.facts
+            if query.question.is_by_height or fact == "finalized" or fact in watched.facts
         }
-        self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(followed)}
+        self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(chain_facts)}
         self.logged = LoggedValues(queries) if any(query.question.ask.log for query in queries) else None
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
@@ -72,15 +72,15 @@ class NodeRecord:
             self._expire_logs(alive, (sample.get("born") or {}).get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
             return self._confirmed_entry(t)
-        # Nothing is known until the first query has completed or, without polled queries, liveness is
-        # reported.
-        if not (polled[0].heard if polled else alive is not None):
-            return {}
-        # The status is (whether the node responds, why its facts are incomplete). Without polled queries,
-        # process liveness stands in for a response.
-        status = (
-            (polled[0].answers, incomplete_reason(polled)) if polled else (alive, "" if alive else NO_PROCESS)
-        )
+        if polled:
+            if not polled[0].heard:
+                return {}
+            status = polled[0].answers, incomplete_reason(polled)
+        else:
+            # Without polled queries, process liveness stands in for a response.
+            if alive is None:
+                return {}
+            status = alive, "" if alive else NO_PROCESS
         return self._changed_fields(status, t, key) | self._confirmed_entry(t)
 
     def _changed_fields(self, status: tuple[bool | None, str], t: float, is_key_frame: bool) -> NodeEntry:
@@ -88,24 +88,27 @@ class NodeRecord:
 
         ``status`` is whether the node responds (None if unknown), and why its facts are incomplete.
         """
-        (answers, reason), facts = status, merge_facts(self.queries)
+        is_responsive, reason = status
+        facts = merge_facts(self.queries)
         for chain in self.chains.values():
-            chain.update(facts if answers else {}, t)
+            chain.update(facts if is_responsive else {}, t)
         entry: NodeEntry = {}
         # Errors per fact are needed only if the node responds, but one of its several queries failed.
-        errors = fact_errors(self.queries, facts) if answers and reason and len(self.queries) > 1 else None
+        errors = (
+            fact_errors(self.queries, facts) if is_responsive and reason and len(self.queries) > 1 else None
+        )
         if is_key_frame or status != self._status or errors != self._fact_errors:
-            entry["answers"] = answers
+            entry["answers"] = is_responsive
             if reason:
                 entry["why"] = reason
-            if answers is False and self._polled and self._polled[0].response != "none":
+            if is_responsive is False and self._polled and self._polled[0].response != "none":
                 entry["response"] = self._polled[0].response
             if errors is not None:
                 entry["fact_errors"] = errors
         self._status, self._fact_errors = status, errors
-        if answers and (changed := self._changed_facts(facts, is_key_frame)):
+        if is_responsive and (changed := self._changed_facts(facts, is_key_frame)):
             entry["facts"] = changed
-        if answers and (observed := self._changed_times(is_key_frame)):
+        if is_responsive and (observed := self._changed_times(is_key_frame)):
             entry["observed"] = observed
         if points := self._new_points():
             entry["points"] = points
@@ -134,7 +137,8 @@ class NodeRecord:
     def _changed_facts(self, facts: dict[str, Any], is_key_frame: bool) -> dict[str, Any]:
         """Return the facts that changed; None for one that is no longer reported."""
         previous, self.facts = self.facts, facts
-        report_all, self._repeat_facts = is_key_frame or self._repeat_facts, False
+        report_all = is_key_frame or self._repeat_facts
+        self._repeat_facts = False
         changed = {name: value for name, value in facts.items() if report_all or previous.get(name) != value}
         for name, tip in changed.items():
             # A block-valued fact is [height, hash].

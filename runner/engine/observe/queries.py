@@ -61,6 +61,11 @@ class NodeQuery:
         return self.ask.log is None and not self.ask.is_derived
 
     @property
+    def is_by_height(self) -> bool:
+        """Whether the query requests the block at a given height."""
+        return self.about is not None
+
+    @property
     def parameters(self) -> list[str]:
         """The facts that the request takes as parameters."""
         return facts_in([self.observer.path, dict(self.observer.request)]) if self.is_polled else []
@@ -134,9 +139,8 @@ def _group_queries(
             min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None
         )
         # The key and the node name stay empty here; ``build_queries`` fills them in for each node.
-        queries.append(
-            NodeQuery("", "", observer, interval_s, spec, *_height_fact(spec, observer), timeout_s)
-        )
+        height_fact, is_hexadecimal = _height_fact(spec, observer)
+        queries.append(NodeQuery("", "", observer, interval_s, spec, height_fact, is_hexadecimal, timeout_s))
         # Add the observer's own queries by height, for finalized blocks and for watched facts.
         for lookup in observer.by_height:
             if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
@@ -145,13 +149,19 @@ def _group_queries(
                         queries[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True
                     )
                 )
-    # ``about`` marks a query by height. A query has only one request in flight, which comparisons between
-    # nodes need, so a watched fact gets an on-demand copy for re-reading blocks.
-    polled = [query for query in queries if query.about is not None and not query.on_demand]
-    queries += [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
+    return _with_reread_queries(queries, watched)
+
+
+def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> list[NodeQuery]:
+    """Return the queries, plus on-demand copies of those that read a watched fact by height."""
+    # A query has only one request in flight, which comparisons between nodes need, so re-reads use a copy.
+    polled = [query for query in queries if query.is_by_height and not query.on_demand]
+    copies = [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
     # To measure reorg depths, one query by height is copied so that several heights are read at once.
     traced = [query for query in polled if query.observer.points & watched.reorgs and not query.ask.command]
-    return queries + [replace(query, on_demand=True, batched=True) for query in traced[:1]] * BATCH_SIZE
+    if traced:
+        copies += [replace(traced[0], on_demand=True, batched=True)] * BATCH_SIZE
+    return queries + copies
 
 
 def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:

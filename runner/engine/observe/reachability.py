@@ -158,16 +158,11 @@ class ReachabilityMonitor:
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
-        # On a single host (``several`` is false), this check does not apply.
-        unchecked = (
-            [
-                occurrence
-                for occurrence in plan.occurrences
-                if occurrence.name not in self._checked_occurrences
-            ]
-            if self._link.several
-            else []
-        )
+        if not self._link.several:  # only probes between hosts can lack a route
+            return
+        unchecked = [
+            occurrence for occurrence in plan.occurrences if occurrence.name not in self._checked_occurrences
+        ]
         self._checked_occurrences.update(occurrence.name for occurrence in unchecked)
         problems = (
             unverifiable(plan, occurrence, self._link.probe_routes, self._link.host_of)

@@ -87,10 +87,8 @@ class ReorgTracer:
             if (replaced_seen_at := self._store(height, digest)) is not None:
                 if is_suspect:
                     # The fork is below this block. Skip more suspects with the next query.
-                    self._suspects, self._step = (
-                        [other for other in self._suspects if other < height],
-                        GALLOP * (self._step + 1),
-                    )
+                    self._suspects = [other for other in self._suspects if other < height]
+                    self._step = GALLOP * (self._step + 1)
                 elif not self._suspects or height > self._suspects[0]:
                     self._search_below(height, sent, replaced_seen_at)
             elif (is_suspect or is_former_tip or is_reread) and digest != EMPTY:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.engine.observe.node_facts import WallOf, initial_states
@@ -74,14 +74,7 @@ class Sampler:
         is_key_frame = t - self._key_at >= KEY_FRAME_S
         if is_key_frame:
             self._key_at = t
-        # ``born`` has process start times. A start time that has moved means that the process was replaced.
-        previous_starts = dict(self._start_times) if sample.get("born") else {}
-        start_times = self._process_starts(sample, t)
-        self._replaced = {
-            name
-            for name, started_at in start_times.items()
-            if abs((started_at or 0) - (previous_starts.get(name, started_at) or 0)) > SAME_START_S
-        }
+        start_times = self._update_processes(sample, t)
         nodes = {}
         for name, record in self.records.items():
             entry = record.entry(sample, t, wall_of, runs.get(name), key=is_key_frame)
@@ -130,7 +123,7 @@ class Sampler:
         for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
             for query in self.records[name].queries:
                 for fact, points in query.fresh.items():
-                    # ``asked`` is the requested height. Without one, the response lists the recent blocks.
+                    # Without a requested height, the response lists the recent blocks.
                     is_block_list = len(points) > 1 and query.asked is None
                     if is_block_list and (differences := self._unchained[fact].check(points)):
                         sample.setdefault("unchained", {}).setdefault(fact, []).extend(differences)
@@ -139,6 +132,17 @@ class Sampler:
         """Note a restart. Both the agent and the process table may report the same one."""
         if node in self.records and t > self._restarts.get(node, -math.inf) + SAME_START_S:
             self.records[node].restarted_at = self._restarts[node] = t
+
+    def _update_processes(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
+        """Note the nodes whose process start time (``born``) has moved; return the reported start times."""
+        previous_starts = dict(self._start_times) if sample.get("born") else {}
+        start_times = self._process_starts(sample, t)
+        self._replaced = {
+            name
+            for name, started_at in start_times.items()
+            if abs((started_at or 0) - (previous_starts.get(name, started_at) or 0)) > SAME_START_S
+        }
+        return start_times
 
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
         """Return the process start times that the sample reports (``born``), converted to the run clock.
@@ -167,33 +171,37 @@ class Sampler:
         is_key_frame: bool,
     ) -> None:
         """Add the reachability and the connection graphs to the event, if they changed or in a key frame."""
-        is_new = is_key_frame or self._graph is None
+        needs_rebuild = is_key_frame or self._graph is None
         if sample.get("sockets") is not None:
-            self._raw_sockets, is_new = sample["sockets"], True
+            self._raw_sockets, needs_rebuild = sample["sockets"], True
         reach = sample.get("reach") if heartbeat_reach is None else heartbeat_reach
         if reach is not None and (is_key_frame or reach != self._reach):
             event["reach"] = reach
-            self._reach, is_new = reach, True
-        is_new |= self._update_udp(event, sample, t, is_key_frame)
+            self._reach, needs_rebuild = reach, True
+        needs_rebuild |= self._update_udp(event, sample, t, is_key_frame)
         if "unread_s" in sample or "problem" in (self._udp.status or ()):
             # The sockets or UDP counters are uncertain, so the graph is unknown: earlier connections are no
             # evidence. The judge excuses short gaps.
             if is_key_frame or self._graph is not None:
                 event["graph"] = self._graph = None
-        elif self._raw_sockets is not None and is_new:
-            # ``sockets`` has every TCP connection, and ``overlay`` only those over which packets pass.
-            edges = self._raw_sockets["edges"]
-            passes = _reachability_test(self._reach)
-            graph = {
-                "overlay": [[a, b] for a, b, ack_ms, _ in edges if passes(a, b, ack_ms)],
-                "sockets": [[a, b] for a, b, _, _ in edges],
-            }
-            # Add the UDP edges, if there are any, to both graphs.
-            for graph_edges in graph.values() if self._udp.edges else ():
-                graph_edges += map(list, sorted(self._udp.edges - {(a, b) for a, b in graph_edges}))
+        elif self._raw_sockets is not None and needs_rebuild:
+            graph = self._connection_graphs(self._raw_sockets["edges"])
             if is_key_frame or graph != self._graph:
                 event["graph"] = graph
                 self._graph = graph
+
+    def _connection_graphs(self, tcp_edges: Sequence[Sequence[Any]]) -> dict[str, Edges]:
+        """Return the graph of all connections (``sockets``), and of those that pass packets (``overlay``)."""
+        passes = _reachability_test(self._reach)
+        graph = {
+            "overlay": [[a, b] for a, b, ack_ms, _ in tcp_edges if passes(a, b, ack_ms)],
+            "sockets": [[a, b] for a, b, _, _ in tcp_edges],
+        }
+        if self._udp.edges:
+            for edges in graph.values():
+                udp_only = self._udp.edges - {(a, b) for a, b in edges}
+                edges.extend(map(list, sorted(udp_only)))
+        return graph
 
     def _update_udp(
         self, event: SampleEvent, sample: Mapping[str, Any], t: float, is_key_frame: bool

@@ -35,9 +35,11 @@ class UdpEdges:
         self, names: Sequence[str], settings: UdpPeering | None, helpers: Collection[str] = ()
     ) -> None:
         self._order = {name: i for i, name in enumerate(names)}
-        self._declared, self._helpers = settings is not None, frozenset(helpers)
+        self._declared = settings is not None
+        self._helpers = frozenset(helpers)
         idle_s = settings.idle.seconds() if settings and settings.idle else None
-        self._idle_s, self._forget_s = idle_s or DEFAULT_IDLE_S, idle_s or MAX_KEEP_ALIVE_S
+        self._idle_s = idle_s or DEFAULT_IDLE_S
+        self._forget_s = idle_s or MAX_KEEP_ALIVE_S
         self._traffic: dict[Pair, _Traffic] = {}
         self._receivers: set[str] = set()
         self._counted_since = self._tcp_since = inf
@@ -77,10 +79,29 @@ class UdpEdges:
         ]
         # All counters were read. Remember if this reading is the first after a gap.
         if not problems:
-            self._resumed_at = t if t - self._read_at > SUSTAINED_S else self._resumed_at
+            if t - self._read_at > SUSTAINED_S:
+                self._resumed_at = t
             self._read_at = t
+        self._update_traffic(t, senders, usable)
+        problems += self._find_edges(t)
+        self._had_edge = self._had_edge or bool(self.edges)
+        # Until a first edge appears, the graph is unknown for a limited time.
+        expects_edges = self._declared or bool(self._traffic)
+        if expects_edges and not self._had_edge and t - self._counted_since < self._forget_s:
+            problems.append("no two nodes have exchanged sustained UDP traffic yet")
+        if problems:
+            self.status = {"idle_s": self._idle_s, "problem": problems[0]}
+        elif self._had_edge or self._declared:
+            self.status = {"idle_s": self._idle_s}
+
+    def _update_traffic(
+        self, t: float, senders: Mapping[str, Sequence[str] | str], usable: Callable[[str, str], bool]
+    ) -> None:
+        """Record the sample's traffic, and forget the pairs that are long silent or not usable."""
         for target, sources in senders.items():
-            for source in () if isinstance(sources, str) else sources:
+            if isinstance(sources, str):  # an error text
+                continue
+            for source in sources:
                 earlier = self._traffic.get((source, target))
                 self._traffic[source, target] = _Traffic(earlier.first if earlier else t, t)
         self._traffic = {
@@ -88,20 +109,6 @@ class UdpEdges:
             for pair, traffic in self._traffic.items()
             if t - traffic.last <= self._forget_s and usable(*pair)
         }
-        problems += self._find_edges(t)
-        # Until a first edge appears, expected or brief UDP traffic leaves the graph unknown, for a limited
-        # time.
-        self._had_edge = self._had_edge or bool(self.edges)
-        if (
-            not self._had_edge
-            and t - self._counted_since < self._forget_s
-            and (self._declared or self._traffic)
-        ):
-            problems.append("no two nodes have exchanged sustained UDP traffic yet")
-        if problems:
-            self.status = {"idle_s": self._idle_s, "problem": problems[0]}
-        elif self._had_edge or self._declared:
-            self.status = {"idle_s": self._idle_s}
 
     def _uses_tcp(self, t: float, tcp_edges: Iterable[Sequence[Any]]) -> bool:
         """Return whether to ignore UDP, because the nodes are connected by TCP and UDP is not declared.

@@ -49,9 +49,11 @@ class UnchainedHashes:
         """
         if points == self._previous:
             return []
-        self._previous, differences = points, []
-        block_list = _BlockList(points[-1][0], {point[0]: canonical(str(point[1])) for point in points})
-        span = block_list.top - points[0][0] + 1
+        self._previous = points
+        differences = []
+        lowest_block, highest_block = points[0], points[-1]  # each is [height, hash]
+        block_list = _BlockList(highest_block[0], {point[0]: canonical(str(point[1])) for point in points})
+        span = block_list.top - lowest_block[0] + 1
         for height, digest in block_list.hashes.items():
             at_height = self._heights.get(height) or self._heights.setdefault(height, _Height())
             # For each hash at this height, keep the list that reaches highest.

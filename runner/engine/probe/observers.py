@@ -30,9 +30,11 @@ class ObserverProbe:
     def exchanges(self, nodes: Sequence[str]) -> list[Exchange]:
         """Return the result of each query, by node and in the scenario's order."""
         queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
-        # ``about`` marks a query by height. Those are retried at other heights, because a slot may be empty.
-        results = self._send([(query, entry, None) for query, entry in queries if entry and not query.about])
-        pending = [(query, entry) for query, entry in queries if entry and query.about]
+        # Queries by height are retried at other heights, because a slot may be empty.
+        results = self._send(
+            [(query, entry, None) for query, entry in queries if entry and not query.is_by_height]
+        )
+        pending = [(query, entry) for query, entry in queries if entry and query.is_by_height]
         for blocks_back in range(_BLOCKS_BACK):
             results |= self._send(
                 [(query, entry, self._height(query, blocks_back)) for query, entry in pending]
@@ -56,7 +58,7 @@ class ObserverProbe:
     def _height(self, query: NodeQuery, blocks_back: int) -> int:
         """Return the height ``blocks_back`` below the node's tip; without a tip, count up from 1."""
         facts = self._sampled.get(query.node, {})
-        # ``about`` names the fact that the query reads by height. Its value is the tip: [height, hash].
+        # The sampled value of the query's fact is the tip: [height, hash].
         block = facts.get(query.about or "")
         tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
         return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back

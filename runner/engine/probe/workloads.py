@@ -48,7 +48,8 @@ class WorkloadProbe:
     """One attempt at a workload. ``wait_s`` limits the read-back; the default is ``find.within``."""
 
     def __init__(self, client: ProbeClient, load: Workload, folder: Path, wait_s: float | None) -> None:
-        self._client, self._load, live = client, load, client.live
+        self._client, self._load = client, load
+        live = client.live
         self._requests = WorkloadRequests(live.driver, folder)
         self._prefix = f"st{secrets.token_hex(3)}"  # the key of an earlier probe must not match
         self._words = RandomWords(_SEED)
@@ -167,7 +168,8 @@ class WorkloadProbe:
 
     def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
         """Send one request for the key with this number, and classify the response."""
-        role, is_write = f"{self._load.name} {step}", step == "send"
+        role = f"{self._load.name} {step}"
+        is_write = step == "send"
         if "program" in request:
             outcome = (
                 self._send_with_generator(request, number)
@@ -190,9 +192,8 @@ class WorkloadProbe:
         if not reply["status"] or reply.get("why"):
             kind, reason = UNKNOWN, reply.get("why", "no response")
         elif "command" in request:
-            kind, reason = (
-                value.compare(reply["body"].encode(), fill) if (value := value_of(request)) else DONE
-            )
+            expected_value = value_of(request)
+            kind, reason = expected_value.compare(reply["body"].encode(), fill) if expected_value else DONE
         else:
             classifier = ResponseClassifier(request, finding=not is_write)
             kind, reason = classifier.judge(reply["status"], reply["body"].encode(), fill)
