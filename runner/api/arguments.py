@@ -50,13 +50,13 @@ def text(value: object) -> str:
     return plain if isinstance(plain, str) else json.dumps(plain)
 
 
-def assignments(option: str, given: Assignments) -> list[str]:
+def assignments(option: str, raw_values: Assignments) -> list[str]:
     """Convert ``params`` or ``overrides`` to ``NAME=VALUE`` strings."""
-    if isinstance(given, Pairs):
-        return given
-    values = to_json(given or {})
+    if isinstance(raw_values, Pairs):
+        return raw_values
+    values = to_json(raw_values or {})
     if not isinstance(values, dict):
-        raise InputError(f"{option}: expected a dict, got {given!r}")
+        raise InputError(f"{option}: expected a dict, got {raw_values!r}")
     if option == "params":
         return [f"{name}={text(value)}" for name, value in values.items()]
     return [f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in values.items()]

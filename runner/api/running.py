@@ -100,7 +100,7 @@ def finished_run(process: RunProcess) -> Run:
     """Return the run of a process that has exited, or raise the error that ended it."""
     __tracebackhide__ = True
     # The outcome is empty if the process died before reporting it.
-    code = process.over.get("exit_code", exit_codes.ABORTED)
+    code = process.outcome.get("exit_code", exit_codes.ABORTED)
     if code in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
         return Run(process.run)
     folder = process.run if process.run.name and process.run.is_dir() else None
@@ -111,7 +111,7 @@ def abort(process: RunProcess, cause: BaseException) -> None:
     """Heal and end a run because of an exception. Raises NotHealedError, which must not stay hidden."""
     process.stop(type(cause).__name__)
     process.wait()
-    if process.over.get("exit_code") == exit_codes.NOT_HEALED:
+    if process.outcome.get("exit_code") == exit_codes.NOT_HEALED:
         finished_run(process)  # raises NotHealedError
     if process.run.name:
         cause.add_note(f"Seatrial run directory: {process.run}")

@@ -70,7 +70,7 @@ def before_experiment_control(
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
     network = LiveNetwork()
-    network.missing = "there is no network to experiment on"  # never fall back to another network
+    network.unavailable_reason = "there is no network to experiment on"  # never fall back to another network
     # The experiment's method has not started yet.
     network.method = "ahead"
     network_client.use(network)
@@ -79,17 +79,17 @@ def before_experiment_control(
         probes = _hypothesis_probes(context, configuration, secrets)
         if scenario is None:
             existing = LiveNetwork(network_client.running(configuration))
-            network.missing = "the experiment cannot run"
+            network.unavailable_reason = "the experiment cannot run"
             _fail_on_problems(scenario_builder.scenario_of(existing.scenario(), method, probes)[1])
-            network.found = existing.found
+            network.existing_run = existing.existing_run
         else:
             _start_network(
                 network, out, *_build_scenario(inline_scenario(context) or scenario, method, probes)
             )
     except ActivityFailed as error:
-        network.missing += f": {error}"
-        raise InterruptExecution(network.missing) from None
-    network.missing = ""
+        network.unavailable_reason += f": {error}"
+        raise InterruptExecution(network.unavailable_reason) from None
+    network.unavailable_reason = ""
 
 
 def _start_network(network: LiveNetwork, out: str, document: Mapping[str, Any], problems: list[str]) -> None:
@@ -104,10 +104,10 @@ def _start_network(network: LiveNetwork, out: str, document: Mapping[str, Any], 
     network.expected = document["expect"]
     # The subprocess schedules these steps itself, so they need no later request.
     network.announced = {step["name"]: step for step in document["timeline"]}
-    network.child = NetworkProcess(document, out)
-    if failure := network.child.await_steady():
+    network.own_process = NetworkProcess(document, out)
+    if failure := network.own_process.await_steady():
         raise ActivityFailed(failure)
-    logger.info(f"The network is up and in its steady state: {network.child.run}")
+    logger.info(f"The network is up and in its steady state: {network.own_process.run}")
 
 
 def _fail_on_problems(problems: list[str]) -> None:
@@ -145,7 +145,7 @@ def before_rollback_control(context: Experiment, **_: Any) -> None:
     """Enter the rollback phase, in which ``heal`` ends the run."""
     if (network := network_client.current_or_none()) is not None:
         # Any value but None marks the rollback phase; it is empty if the experiment did not end early.
-        network.over = _early_end_reason()
+        network.end_reason = _early_end_reason()
         network.evaluate_remaining()
 
 
@@ -172,7 +172,7 @@ def after_activity_control(
         return
     if (network := network_client.current_or_none()) is not None:
         # Keep the reason if the activity failed; ``broken`` returns an empty string otherwise.
-        network.broken += filter(None, [experiment_results.broken(context, state)])
+        network.third_party_failures += filter(None, [experiment_results.broken(context, state)])
 
 
 def after_experiment_control(context: Experiment, state: dict[str, Any] | None = None, **_: Any) -> None:
@@ -185,7 +185,7 @@ def after_experiment_control(context: Experiment, state: dict[str, Any] | None =
         merge_extension(state["experiment"], {"name": "seatrial", **outcome})
         # ``is_asked``: an expectation was evaluated, or a third-party activity failed.
         experiment_results.downgrade_journal(
-            state, outcome, is_asked=bool(network.answered or network.broken)
+            state, outcome, is_asked=bool(network.evaluated or network.third_party_failures)
         )
 
 
@@ -204,19 +204,19 @@ def _early_end_reason() -> str:
 def _end_network(stop_reason: str) -> dict[str, Any]:
     """Stop or detach from the experiment's network, and return the outcome for the journal."""
     network = network_client.current_or_none()
-    if network is None or (network.child is None and network.missing):
+    if network is None or (network.own_process is None and network.unavailable_reason):
         network_client.use(None)
         return {}
     outcome: Mapping[str, Any] = experiment_results.INITIAL_OUTCOME
-    if network.child is None:
+    if network.own_process is None:
         network.detach()
     else:
         stop_reason = stop_reason or ("" if network.begun else "the experiment's method never started")
         if not stop_reason:
             network.evaluate_remaining()
         network.finish(stop_reason)
-        outcome = network.child.close(stop_reason)
-    outcome = experiment_results.merge_outcome(outcome, network.results, network.broken)
+        outcome = network.own_process.close(stop_reason)
+    outcome = experiment_results.merge_outcome(outcome, network.results, network.third_party_failures)
     network_client.use(None)
     for reason in outcome.get("reasons", ()):
         logger.info(f"Seatrial: {outcome.get('verdict')}: {reason}")
@@ -248,7 +248,7 @@ def _method_activities(
         if _is_dry(activity, experiment, "actions"):
             # Note that a dry run skips a Seatrial action, and the skipped step's name (``undone``).
             network.dry = network.dry or func_of(activity).startswith("actions.")
-            network.undone |= {arguments["name"]} if "name" in arguments else set()
+            network.skipped_steps |= {arguments["name"]} if "name" in arguments else set()
             arguments = {k: v for k, v in arguments.items() if k not in ("at", "when", "within")}
         yield {**activity, "provider": {**activity["provider"], "arguments": arguments}}
 

@@ -126,33 +126,38 @@ def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
     return ""
 
 
-def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_asked: bool) -> None:
-    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome ``over``.
+def downgrade_journal(journal: dict[str, Any], outcome: Mapping[str, Any], *, is_asked: bool) -> None:
+    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome.
 
     An inconclusive run counts as failed only with ``is_asked`` (a probe was evaluated or an activity failed),
     because an experiment may evaluate its hypothesis only before the method.
     """
-    code = over.get("exit_code", HELD)
+    code = outcome.get("exit_code", HELD)
     passing_codes = (HELD,) if is_asked else (HELD, INCONCLUSIVE)
-    if over.get("verdict") == "violated":
+    if outcome.get("verdict") == "violated":
         journal["deviated"] = True
     elif code not in passing_codes and journal["status"] == "completed":
         journal["status"] = "failed"
 
 
 def merge_outcome(
-    over: Mapping[str, Any], results: Mapping[str, Answer], broken: Sequence[str] = ()
+    outcome: Mapping[str, Any], results: Mapping[str, Answer], activity_failures: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Merge the run's outcome ``over`` with extra probe ``results`` and failed activities (``broken``).
+    """Merge the run's ``outcome`` with extra probe ``results`` and the failures of third-party activities.
 
     They can only make a run that held worse.
     """
-    faults = over.get("faults")
-    over = {key: value for key, value in over.items() if key != "faults"}
-    if over.get("verdict") == "held" and broken:
-        over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
-    if over.get("verdict") != "held" or not results:
-        return dict(over)
+    faults = outcome.get("faults")
+    outcome = {key: value for key, value in outcome.items() if key != "faults"}
+    if outcome.get("verdict") == "held" and activity_failures:
+        outcome = {
+            **outcome,
+            "verdict": "inconclusive",
+            "exit_code": INCONCLUSIVE,
+            "reasons": list(activity_failures),
+        }
+    if outcome.get("verdict") != "held" or not results:
+        return dict(outcome)
     reasons_by_verdict = {
         result_verdict: [
             f"{label}: {result['reason']}"
@@ -163,7 +168,12 @@ def merge_outcome(
     }
     for result_verdict, run_verdict in (("violated", "violated"), ("unknown", "inconclusive")):
         if failures := reasons_by_verdict[result_verdict]:
-            return {**over, "verdict": run_verdict, "exit_code": CODES[result_verdict], "reasons": failures}
+            return {
+                **outcome,
+                "verdict": run_verdict,
+                "exit_code": CODES[result_verdict],
+                "reasons": failures,
+            }
     # A run without expectations of its own contributes only its faults.
-    reasons = over["reasons"] if faults is None else [", ".join(faults)]
-    return {**over, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}
+    reasons = outcome["reasons"] if faults is None else [", ".join(faults)]
+    return {**outcome, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}

@@ -49,10 +49,10 @@ PROGRESS_THRESHOLD_S = 2.0
 class LiveNetwork:
     """A live network and the state of the experiment that uses it."""
 
-    def __init__(self, found: Path = Path()) -> None:
-        self.found = found
+    def __init__(self, existing_run: Path = Path()) -> None:
+        self.existing_run = existing_run
         """The run directory of an existing network."""
-        self.child: NetworkProcess | None = None
+        self.own_process: NetworkProcess | None = None
         """The network's subprocess, if the experiment started the network."""
         self.announced: dict[str, Mapping[str, Any]] = {}
         """Steps scheduled in advance, by name; they start without a further request."""
@@ -60,9 +60,9 @@ class LiveNetwork:
         """The timeline offset that the method's times are relative to; None before it starts."""
         self._steady_results: dict[str, Answer] = {}
         """Cached steady-state results from before the method."""
-        self.missing = ""
+        self.unavailable_reason = ""
         """The reason that no network is available, if any."""
-        self.undone: set[str] = set()
+        self.skipped_steps: set[str] = set()
         """The names of steps skipped by a dry run."""
         self.dry = False
         """Whether a dry run skips any step, named or not."""
@@ -70,9 +70,9 @@ class LiveNetwork:
         """The method's phase according to the control; empty without the control."""
         self.injected: set[str] = set()
         """The names of the steps or occurrences that this experiment injected."""
-        self.failed: list[str] = []
+        self.action_failures: list[str] = []
         """Failures of Seatrial actions. After any failure, all expectations are unknown."""
-        self.broken: list[str] = []
+        self.third_party_failures: list[str] = []
         """Failures of third-party activities. After any failure, ``proved`` cannot hold."""
         self.expected: list[Mapping[str, Any]] = []
         """The expectations in the run's scenario."""
@@ -82,11 +82,11 @@ class LiveNetwork:
         """The latest results of expectations that did not hold or are in neither list above."""
         self._probes_before_faults: frozenset[str] = frozenset()
         """The probes that were called before any fault was injected."""
-        self.answered: list[Mapping[str, Any] | None] = []
+        self.evaluated: list[Mapping[str, Any] | None] = []
         """Evaluated expectations, except steady-state ones; None stands for ``proved``."""
         self.continuous = False
         """Whether the hypothesis runs during the method, so its results may not be awaited."""
-        self.over: str | None = None
+        self.end_reason: str | None = None
         """None until the rollback phase; then the reason for ending early, or an empty string."""
         self._session: ControlSession | None = None
         """The connection that shows an existing network that the experiment is still running."""
@@ -94,7 +94,7 @@ class LiveNetwork:
     @property
     def run(self) -> Path:
         """The run directory: that of the experiment's own subprocess, or else of the existing network."""
-        return self.child.run if self.child is not None else self.found
+        return self.own_process.run if self.own_process is not None else self.existing_run
 
     @property
     def begun(self) -> bool:
@@ -107,15 +107,15 @@ class LiveNetwork:
         It goes to the experiment's own subprocess, or else to the existing network.
         """
         with self._translate_errors():
-            return (self.child or ControlClient(self.found)).ask(do, within_s=within_s, **fields)
+            return (self.own_process or ControlClient(self.existing_run)).ask(do, within_s=within_s, **fields)
 
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
         """Raise Chaos Toolkit's ActivityFailed if no network is available, or a control request fails."""
         from chaoslib.exceptions import ActivityFailed
 
-        if self.missing:
-            raise ActivityFailed(self.missing)
+        if self.unavailable_reason:
+            raise ActivityFailed(self.unavailable_reason)
         try:
             yield
         except ControlError as error:
@@ -139,7 +139,7 @@ class LiveNetwork:
         The experiment's own subprocess gets a request. With an existing network, this opens the session that
         lasts until the experiment ends.
         """
-        if self.child is not None:
+        if self.own_process is not None:
             return float(self.ask("begin")["since_s"])
         with self._translate_errors():
             self._session = ControlSession(self.run)
@@ -151,33 +151,33 @@ class LiveNetwork:
         If the experiment started the network, its run ends with the reason ``why``. On an
         existing network, only this experiment's steps are withdrawn.
         """
-        if self.child is not None:
+        if self.own_process is not None:
             self.finish(why)
         elif self._owner_fields:
             with contextlib.suppress(ControlError):
-                ControlClient(self.found).ask("withdraw", within_s=TIMEOUT_S, **self._owner_fields)
+                ControlClient(self.existing_run).ask("withdraw", within_s=TIMEOUT_S, **self._owner_fields)
 
     def finish(self, why: str) -> None:
         """End the run if the experiment owns it; ``why`` is the reason for ending early."""
-        if self.child is not None:
+        if self.own_process is not None:
             not_injected = [
                 result["reason"]
                 for result in self.results.values()
                 if result == experiment_results.NOTHING_INJECTED
             ]
-            failed = list(dict.fromkeys([*self.failed, *self.broken, *not_injected]))
+            failed = list(dict.fromkeys([*self.action_failures, *self.third_party_failures, *not_injected]))
             # The experiment ended normally without evaluating its hypothesis after the method.
-            skipped = not (why or failed or self.answered)
-            self.child.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
+            skipped = not (why or failed or self.evaluated)
+            self.own_process.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
     def evaluate_remaining(self) -> None:
         """Evaluate the expectations that a continuous hypothesis checked too early.
 
         This applies only if the experiment started the network and did not end early.
         """
-        if self.continuous and self.child is not None and not self.over:
+        if self.continuous and self.own_process is not None and not self.end_reason:
             for expectation in self.expected:
-                if expectation not in self.answered and "before" not in expectation:
+                if expectation not in self.evaluated and "before" not in expectation:
                     self.expect(expectation)
 
     def detach(self) -> None:
@@ -225,12 +225,12 @@ class LiveNetwork:
 
     def heal(self) -> Answer:
         """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
-        if self.missing:
+        if self.unavailable_reason:
             return {"healed": []}
-        if self.over is None:  # the rollbacks have not begun
+        if self.end_reason is None:  # the rollbacks have not begun
             return dict(self.ask("heal"))
-        if self.child is not None:
-            self.finish(self.over)
+        if self.own_process is not None:
+            self.finish(self.end_reason)
             return {"healed": "everything"}
         # A rollback identifies the experiment, so that an existing network also cancels its pending steps.
         return dict(self.ask("heal", **self._owner_fields))
@@ -260,8 +260,8 @@ class LiveNetwork:
             )
             result = experiment_results.fault_verification(verdict)
             # A failed third-party activity may have been a fault that never took effect.
-            if self.broken and result["verdict"] == "held":
-                result |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
+            if self.third_party_failures and result["verdict"] == "held":
+                result |= {"verdict": "unknown", "reason": "; ".join(self.third_party_failures)}
         return self._record_result(None, result)
 
     def _trivial_result(self, key: str, step_names: frozenset[str], is_steady_state: bool) -> Answer | None:
@@ -269,10 +269,10 @@ class LiveNetwork:
 
         This keeps an experiment that injected no fault from passing.
         """
-        if self.failed:
-            return {"verdict": "unknown", "reason": "; ".join(self.failed)}
+        if self.action_failures:
+            return {"verdict": "unknown", "reason": "; ".join(self.action_failures)}
         # A dry run skipped the steps that the expectation refers to, or all steps.
-        if step_names & self.undone or (self.dry and not self.injected):
+        if step_names & self.skipped_steps or (self.dry and not self.injected):
             return None if is_steady_state else dict(experiment_results.DRY)
         if self.injected:
             return None
@@ -296,7 +296,7 @@ class LiveNetwork:
             return result
         is_steady_state = expectation is not None and "before" in expectation
         if not is_steady_state:
-            self.answered.append(expectation)
+            self.evaluated.append(expectation)
         # The run's own verdict reports the expectations that it covers, so their passes need no record.
         is_covered = expectation is None or expectation in [*self.expected, *self._extra_expectations]
         if result["verdict"] != "held" or not is_covered:
@@ -370,7 +370,7 @@ class LiveNetwork:
     def _events(self) -> Sequence[Mapping[str, Any]]:
         """Read the run's journal. For an existing network, leave out the events of its earlier shutdown."""
         events = list(Reader(self.run / "journal.jsonl").events())
-        return events if self.child is not None else experiment_results.without_shutdown(events)
+        return events if self.own_process is not None else experiment_results.without_shutdown(events)
 
     def _verdict(self, scenario: Scenario) -> Verdict:
         """Judge the journal so far. On an existing network, keep only this experiment's faults."""
@@ -378,7 +378,7 @@ class LiveNetwork:
         verdict = judge(scenario, events)
         return (
             verdict
-            if self.child is not None
+            if self.own_process is not None
             else experiment_results.restrict_to_steps(verdict, events, self.injected)
         )
 
@@ -416,7 +416,7 @@ def record_failure(configuration: Mapping[str, Any] | None, why: str) -> None:
     from chaoslib.exceptions import ActivityFailed
 
     with contextlib.suppress(ActivityFailed):  # without a network, expectations fail anyway
-        current(configuration).failed.append(why)
+        current(configuration).action_failures.append(why)
 
 
 def current_or_none() -> LiveNetwork | None:

@@ -42,7 +42,7 @@ class NetworkProcess(RunProcess):
         if not self.wait(END_WITHIN_S):
             self._process.kill()  # the agent heals by itself
             self._process.wait()
-        return self.over
+        return self.outcome
 
 
 def main() -> None:

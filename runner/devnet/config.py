@@ -76,29 +76,29 @@ class Config:
         return self.genesis + layer * self.layer_s
 
 
-def read(given: Mapping[str, Any]) -> Config:
+def read(settings: Mapping[str, Any]) -> Config:
     """Parse a configuration from the spawner's socket or a file. Raises ``BadConfig``."""
     try:
-        name, address = str(given["name"]), str(given["address"])
-        peers = {str(key): str(value) for key, value in dict(given.get("peers") or {}).items()}
-        nodes = given.get("nodes") or {key: {} for key in [name, *peers]}
+        name, address = str(settings["name"]), str(settings["address"])
+        peers = {str(key): str(value) for key, value in dict(settings.get("peers") or {}).items()}
+        nodes = settings.get("nodes") or {key: {} for key in [name, *peers]}
         stakes = {str(key): float(value.get("stake") or 1) for key, value in nodes.items()}
         config = Config(
             name=name,
             address=address,
             peers={key: value for key, value in peers.items() if key != name},
             stakes=stakes,
-            genesis=float(given["genesis"]),
-            layer_s=float(given.get("layer", 1.0)),
-            data=str(given["data"]),
-            port=int(given.get("port", 7000)),
-            status_host=str(given.get("status_host", "0.0.0.0")),
-            status_port=int(given.get("status_port", 7001)),
-            bugs=tuple(str(bug) for bug in given.get("bugs") or ()),
-            bugs_path=str(given["bugs_path"]) if given.get("bugs_path") else None,
-            version=str(given.get("version") or "v1"),
-            tolerance_s=float(given.get("tolerance", 0.5)),
-            max_peers=int(given.get("max_peers", 8)),
+            genesis=float(settings["genesis"]),
+            layer_s=float(settings.get("layer", 1.0)),
+            data=str(settings["data"]),
+            port=int(settings.get("port", 7000)),
+            status_host=str(settings.get("status_host", "0.0.0.0")),
+            status_port=int(settings.get("status_port", 7001)),
+            bugs=tuple(str(bug) for bug in settings.get("bugs") or ()),
+            bugs_path=str(settings["bugs_path"]) if settings.get("bugs_path") else None,
+            version=str(settings.get("version") or "v1"),
+            tolerance_s=float(settings.get("tolerance", 0.5)),
+            max_peers=int(settings.get("max_peers", 8)),
         )
     except KeyError as missing:
         raise BadConfig(f"the node's configuration lacks the key {missing}") from None

@@ -77,8 +77,8 @@ class Consensus(Transactions):
         self.recall_after: int | None = None
         self.recalled = 0
         self.recalled_source = 0
-        self.mine = 1 << config.number
-        self.everybody = (1 << len(config.names)) - 1
+        self.own_bit = 1 << config.number
+        self.all_bits = (1 << len(config.names)) - 1
 
     # -- rules that a planted bug may break --
 
@@ -195,7 +195,10 @@ class Consensus(Transactions):
         self.acked = self.layer
         # The second bitmap has the nodes without a vote history (``blank``).
         bits, blank = self.tally(self.layer).acks.get(head.hash, (0, 0))
-        self.tally(self.layer).acks[head.hash] = (bits | self.mine, blank | (self.mine if self.blank else 0))
+        self.tally(self.layer).acks[head.hash] = (
+            bits | self.own_bit,
+            blank | (self.own_bit if self.blank else 0),
+        )
         self.version += 1
 
     def vote(self) -> None:
@@ -214,7 +217,7 @@ class Consensus(Transactions):
             self.out.append(Store(["v", target.layer, target.hash, source.layer, source.hash]))
             key = (target.hash, source.layer, source.hash)
             votes = self.tally(target.layer).votes
-            votes[key] = votes.get(key, 0) | self.mine
+            votes[key] = votes.get(key, 0) | self.own_bit
             self.version += 1
             self.certify(Vote(target.layer, *key, votes[key]))
 
@@ -249,7 +252,7 @@ class Consensus(Transactions):
         if ack.target not in acks and len(acks) >= SETS_A_LAYER:
             return
         bits, blank = acks.get(ack.target, (0, 0))
-        received = ack.bits & self.everybody
+        received = ack.bits & self.all_bits
         received_blank = ack.blank & received
         if (bits | received, blank | received_blank) != (bits, blank):
             acks[ack.target] = (bits | received, blank | received_blank)
@@ -263,7 +266,7 @@ class Consensus(Transactions):
         """Merge a peer's votes into the tally. For old layers, accept only a complete quorum."""
         if self.is_future(vote.layer, now):
             return
-        received = vote.bits & self.everybody
+        received = vote.bits & self.all_bits
         if vote.layer < self.layer - KEEP_LAYERS:
             if self.has_quorum(received):
                 self.certify(vote._replace(bits=received))
@@ -278,7 +281,7 @@ class Consensus(Transactions):
             self.version += 1
             # Count fresh votes of other nodes, which a node that lost its vote history needs before voting.
             if self.recall_after is not None and vote.layer > self.recall_after:
-                self.recalled |= votes[key] & ~self.mine
+                self.recalled |= votes[key] & ~self.own_bit
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
             self.certify(Vote(vote.layer, *key, votes[key]))
         # Remember what the peer knows, so that it is not gossiped back.

@@ -260,7 +260,7 @@ class Node:
         except OSError as error:
             code = error.errno or errno.EINVAL
         if code in (0, errno.EINPROGRESS):
-            # The connection is not established (``is_connected``) until the socket becomes writable.
+            # The connection is not established until the socket becomes writable.
             self._register(_Connection(action.link, sock, is_connected=False), select.EPOLLOUT)
         else:
             sock.close()

@@ -126,7 +126,7 @@ class Activities:
                 problems.append(self._with_position((kind,), activity, text))
 
         def is_interrupted() -> bool:
-            return self._live.stop.asked > 0
+            return self._live.stop.is_requested
 
         self._process.open(on_opened)
         self._wait(is_interrupted)

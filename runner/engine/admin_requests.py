@@ -95,7 +95,7 @@ class AdminRequests:
             observer = queries.observer_of(
                 query_settings, with_node_ports(group_of(self._driver.network, node), node)
             )
-            query = queries.NodeQuery(node, node, observer, ask=query_settings, timeout_s=timeout_s)
+            query = queries.NodeQuery(node, node, observer, spec=query_settings, timeout_s=timeout_s)
             entry = queries.fetch_entry(
                 query, query.every_s, self._folder, addresses[node], substitutions[node]
             )

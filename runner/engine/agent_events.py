@@ -62,20 +62,20 @@ class AgentEvents:
         self._live = live
         self.runs: dict[str, bool] = {}
         """Node → whether its process is alive, for nodes that have been started."""
-        self.seen = 0.0
+        self.sample_arrived_at = 0.0
         """When the last sample came."""
-        self.sampled = self.risen = float("-inf")
+        self.sample_taken_at = self.node_started_at = float("-inf")
         """When the last sample was taken, and when a node was last started or resumed."""
         self._restart_due_since: dict[str, float] = {}
         """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._longest_restart_delay_s = 0.0
         self.drops_samples = False
         """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
-        self.gone = ""
+        self.loss_reason = ""
         """Why an agent is permanently lost."""
-        self.lost: set[str] = set()
+        self.unreachable_hosts: set[str] = set()
         """Hosts that are unreachable, according to the events processed so far."""
-        self.moved = False
+        self.has_moved_node = False
         """Whether a node has moved to a host that does not observe it yet."""
         self.waiting: dict[int, list[Callable[[Mapping[str, Any]], None]]] = {}
         """PID of a running ``exec`` command → callbacks that wait for its exit."""
@@ -127,11 +127,11 @@ class AgentEvents:
 
     def _on_agent_lost(self, event: Mapping[str, Any]) -> None:
         """Record in ``gone`` why an agent is permanently lost."""
-        self.gone = str(event.get("why") or UNEXPECTED)
+        self.loss_reason = str(event.get("why") or UNEXPECTED)
 
     def _on_host_abandoned(self, event: Mapping[str, Any]) -> None:
         """Stop waiting for an unreachable host to reconnect, and report why."""
-        self.lost.discard(event["host"])
+        self.unreachable_hosts.discard(event["host"])
         emit(self._live.write, ProgressEvent, text=str(event["why"]))
 
     def _on_command_exit(self, event: Mapping[str, Any]) -> None:
@@ -149,7 +149,7 @@ class AgentEvents:
 
     def _on_node_moved(self, event: Mapping[str, Any]) -> None:
         """Reapply the active faults and the workload after a node has moved to another host."""
-        self.moved = True
+        self.has_moved_node = True
         self._live.scheduler.resend_state(partial(self._journal_move, event))
         self._live.if_reachable(lambda: self._live.loads.on_node_moved(event["node"]))
 
@@ -178,10 +178,10 @@ class AgentEvents:
             event = {**event, "expected": True}
         # Record the time of the latest start or resume (``risen``), and how long a due restart took.
         if name in ("started", "resumed"):
-            self.risen = self._run_time(event["at"])
+            self.node_started_at = self._run_time(event["at"])
             if (since := self._restart_due_since.pop(event["node"], None)) is not None:
                 self._longest_restart_delay_s = max(
-                    self._longest_restart_delay_s, min(self.risen - since, LONGEST_WAIT_S)
+                    self._longest_restart_delay_s, min(self.node_started_at - since, LONGEST_WAIT_S)
                 )
         # A ``place`` event reports where a node runs; the node is alive if the event lists PIDs.
         if name in ("started", "exited", "place"):
@@ -223,26 +223,22 @@ class AgentEvents:
     def _on_link_changed(self, event: Mapping[str, Any]) -> None:
         """Handle the loss or recovery of the connection to a host's agent.
 
-        ``lost`` holds the unreachable hosts. A reconnection also restarts the timeout for missing samples,
-        which counts from ``seen``.
+        A reconnection also restarts the timeout for missing samples.
         """
         live = self._live
         # ``back`` is the time of the reconnection; it is None while the host is unreachable.
         if event["back"] is None:
-            self.lost.add(event["host"])
+            self.unreachable_hosts.add(event["host"])
         else:
-            self.lost.discard(event["host"])
+            self.unreachable_hosts.discard(event["host"])
             live.lease.renew_soon()
             live.scheduler.on_reconnect(event["generation"])
-            self.seen = live.clock.now()
+            self.sample_arrived_at = live.clock.now()
             live.if_reachable(lambda: live.reachability.watch(live.scheduler.plan))
         self._journal({key: value for key, value in event.items() if key != "generation"})
 
     def _on_sample(self, event: Mapping[str, Any]) -> None:
-        """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers.
-
-        ``seen`` records when the sample arrived, and ``sampled`` when it was taken.
-        """
+        """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers."""
         live, reachability = self._live, self._live.reachability
         # A run that is being abandoned does not work off a backlog. Samples are deltas, so once one is
         # dropped, all later ones are dropped too.
@@ -257,8 +253,8 @@ class AgentEvents:
             if reachability.scans_every_sample or is_stale
             else infer_reachability(live.scheduler.model, reachability.beats)
         )
-        self.seen = live.clock.now()
-        self.sampled = sampled_at = self._run_time(event["at"])
+        self.sample_arrived_at = live.clock.now()
+        self.sample_taken_at = sampled_at = self._run_time(event["at"])
         fields = live.observation.convert_sample(
             event, sampled_at, live.driver.link, inferred_reachability, self.runs
         )

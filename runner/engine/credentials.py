@@ -25,19 +25,19 @@ class CredentialUnavailable(Exception):
     """A credential file cannot be read (yet); the message names it."""
 
 
-def missing_variables(asks: Iterable[Observe], what: str = "observe") -> list[str]:
+def missing_variables(queries: Iterable[Observe], section: str = "observe") -> list[str]:
     """Return a problem for each unset environment variable that the queries need.
 
-    ``what`` names the scenario section that contains the queries.
+    ``section`` names the scenario section that contains the queries.
     """
     sources = [
         source
-        for query in asks
+        for query in queries
         for source in (*query.headers.values(), *query.env.values(), query.login, query.token)
     ]
     names = {source["env"] for source in sources if isinstance(source, Mapping) and "env" in source}
     return [
-        f"'{what}' needs the environment variable {name}, which is not set"
+        f"'{section}' needs the environment variable {name}, which is not set"
         for name in sorted(names - os.environ.keys())
     ]
 
@@ -92,45 +92,45 @@ def _without_substitution(text: str) -> str:
     return str(text)
 
 
-def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
+def resolve_credential(source: Any, folder: Path, substitute: Substitute) -> str:
     """Return the value of a credential: a literal text, ``{"env": NAME}`` or ``{"file": PATH}``.
 
-    ``written`` is the credential as the scenario gives it, and ``put`` substitutes a node's variables. Values
-    from the environment or a file are registered for redaction. Raises CredentialUnavailable.
+    ``substitute`` fills in a node's variables. Values from the environment or a file are registered for
+    redaction. Raises CredentialUnavailable.
     """
-    if isinstance(written, str):
-        return put(written)
-    if "env" in written:
-        return register(os.environ.get(written["env"], "").strip())
-    path = folder / put(written["file"])
+    if isinstance(source, str):
+        return substitute(source)
+    if "env" in source:
+        return register(os.environ.get(source["env"], "").strip())
+    path = folder / substitute(source["file"])
     try:
-        return register(input_files.read_credential(readable_path(path, put)))
+        return register(input_files.read_credential(readable_path(path, substitute)))
     except OSError as error:
         raise CredentialUnavailable(f"{path} cannot be read: {error.strerror}") from error
 
 
-def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, Any]:
+def credential_fields(query: Observe, folder: Path, substitute: Substitute) -> dict[str, Any]:
     """Return a query's ``headers`` and ``tls`` request fields, if any.
 
-    ``ask`` is the query, and ``put`` substitutes a node's variables. Raises CredentialUnavailable.
+    ``substitute`` fills in a node's variables. Raises CredentialUnavailable.
     """
-    headers = headers_of(ask, folder, put)
+    headers = headers_of(query, folder, substitute)
     try:
-        tls = resolve_tls(ask.tls, folder, put) if ask.tls else None
+        tls = resolve_tls(query.tls, folder, substitute) if query.tls else None
     except TlsUnavailable as error:
         raise CredentialUnavailable(str(error)) from error
     return {name: value for name, value in (("headers", headers), ("tls", tls)) if value}
 
 
-def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:
-    """Return the HTTP headers of the query ``ask``, including authorization.
+def headers_of(query: Observe, folder: Path, substitute: Substitute) -> dict[str, str]:
+    """Return the HTTP headers of a query, including authorization.
 
-    ``put`` substitutes a node's variables. Raises CredentialUnavailable.
+    ``substitute`` fills in a node's variables. Raises CredentialUnavailable.
     """
-    headers = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
-    if ask.login is not None:
-        encoded = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()
+    headers = {name: resolve_credential(value, folder, substitute) for name, value in query.headers.items()}
+    if query.login is not None:
+        encoded = base64.b64encode(resolve_credential(query.login, folder, substitute).encode()).decode()
         headers["Authorization"] = f"Basic {encoded}"
-    if ask.token is not None:
-        headers["Authorization"] = f"Bearer {resolve_credential(ask.token, folder, put)}"
+    if query.token is not None:
+        headers["Authorization"] = f"Bearer {resolve_credential(query.token, folder, substitute)}"
     return headers

@@ -45,14 +45,14 @@ def heal(live: HealContext) -> list[str]:
             live.process_events()  # if the agent has exited, an event gives the reason
             # ``away`` is a disconnect that may be temporary. Any other error ends the attempt.
             if error.kind != "away":
-                return [] if live.agent_events.gone else [str(error)]
+                return [] if live.agent_events.loss_reason else [str(error)]
         _await_hosts(live, link.awaited)
     return unhealed
 
 
 def _can_continue(live: HealContext) -> bool:
     """Return whether healing can go on: no agent is permanently lost, and no stop is urgent."""
-    return not live.agent_events.gone and not live.stop.urgent
+    return not live.agent_events.loss_reason and not live.stop.urgent
 
 
 def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
@@ -93,7 +93,9 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     """
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
-    awaits_sample_of_started_node = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
+    awaits_sample_of_started_node = (
+        is_sampling and events.sample_taken_at < events.node_started_at + SEEN_AFTER_S
+    )
     if since_s < MIN_OBSERVATION_S:
         return True
     return (live.reachability.busy or awaits_sample_of_started_node) and since_s < MEASURED_WITHIN_S

@@ -14,7 +14,7 @@ def keep_running(
 ) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
     # Only a new stop request ends the wait.
-    stop_requests = live.stop.asked
+    stop_requests = live.stop.request_count
     scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 
     def run_periodic_work() -> None:
@@ -23,6 +23,6 @@ def keep_running(
         scheduler.send_ahead()
         reachability.run_due()
 
-    while live.stop.asked == stop_requests and not live.agent_lost:
+    while live.stop.request_count == stop_requests and not live.agent_lost:
         live.process_events()
         live.if_reachable(run_periodic_work)

@@ -102,7 +102,7 @@ class LiveRun:
         self._listener = listener
         self.write: Write = self._write
         self.stop = stop
-        self.run_control = RunControl(led=led)
+        self.run_control = RunControl(externally_controlled=led)
         self._plan = plan
         self._is_interactive_only = stays and not led and not plan.scenario.timeline
         """Whether the network is only for interactive use, so the run ends after the steady state."""
@@ -160,9 +160,9 @@ class LiveRun:
         self._control: ControlServer | None = None
         self._closes_cache: tuple[Plan | None, float | None] = None, None
         """Cache of a plan and the close of its last window, which every loop iteration needs."""
-        self.judged = plan.scenario
+        self.scenario_to_judge = plan.scenario
         """The scenario to judge, including additions by an external controller."""
-        self.followed: Plan | None = None
+        self.finished_plan: Plan | None = None
         """The plan of the finished run, while its network is kept."""
         self._end_reason = ("error", "ended early")
         self._cause: EndCause = ""
@@ -207,7 +207,7 @@ class LiveRun:
             *self.loads.check(),
         ]:
             raise PreflightError(problems)
-        if self.stop.asked:
+        if self.stop.is_requested:
             self._write_header()
             self.end("interrupt", self.stop.why)
             return
@@ -260,7 +260,7 @@ class LiveRun:
             "watches_processes": True,
             "machine": machine(),
         }
-        if self.run_control.led:
+        if self.run_control.is_externally_controlled:
             header["led"] = True
         emit(self.write, RunEvent, **header)
 
@@ -287,7 +287,7 @@ class LiveRun:
             self._listener({"t": now, "wall": self.clock.wall(now), "event": "progress", "text": text})
 
     def _raise_if_stopped(self) -> None:
-        if self.stop.asked:
+        if self.stop.is_requested:
             raise _Interrupted
 
     def _poll_during_start(self) -> None:
@@ -308,23 +308,23 @@ class LiveRun:
         time_limit_s = self._timeout_s = timeout_s or self._limit("time") or inf
         max_sample_gap_s = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
         # The gap before the first sample counts from now.
-        self.agent_events.seen = self.clock.now()
+        self.agent_events.sample_arrived_at = self.clock.now()
         while not self._ended:
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
             self._process_events(wait_s, at_least=1)
             self.activities.poll_probes()
             self.journal_containers()
             now = self.clock.now()
-            if self.stop.asked:
+            if self.stop.is_requested:
                 self.end("interrupt", self.stop.why)
-            elif self.agent_events.gone:
-                self.end("error", self.agent_events.gone)
+            elif self.agent_events.loss_reason:
+                self.end("error", self.agent_events.loss_reason)
             elif directory_problem := self.record.directory_problem():
                 emit(self.write, ProblemEvent, text=directory_problem)
                 self.end("error", directory_problem)
             elif now > time_limit_s:
                 self.end("timeout", f"the run took longer than {time_limit_s:g} s")
-            elif now - self.agent_events.seen > max_sample_gap_s:
+            elif now - self.agent_events.sample_arrived_at > max_sample_gap_s:
                 self.end("abort", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
             else:
                 self.if_reachable(self._tick)
@@ -339,11 +339,11 @@ class LiveRun:
         self.lease.renew_if_due()
         self.readiness.poll()
         # A node has moved to another host, which must be told to observe it.
-        if self.agent_events.moved:
+        if self.agent_events.has_moved_node:
             self.lease.renew()
             self._start_observing()
             self.reachability.watch(self.scheduler.plan, restart=True)
-            self.agent_events.moved = False
+            self.agent_events.has_moved_node = False
         if self.clock.zero is None:
             self._steady_state.check()
         else:
@@ -357,7 +357,7 @@ class LiveRun:
         link = self.driver.link
         if not link.reachable:
             return
-        hosts_with_unprocessed_return = self.agent_events.lost - link.awaited
+        hosts_with_unprocessed_return = self.agent_events.unreachable_hosts - link.awaited
         if hosts_with_unprocessed_return:
             return
         try:
@@ -407,7 +407,7 @@ class LiveRun:
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
         is_over = overdue_s >= 0 and not awaits_starting_nodes
         # An externally controlled run is ended by its client instead.
-        if is_over and not self.run_control.led and not self.watch.awaits_progress:
+        if is_over and not self.run_control.is_externally_controlled and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")
         elif early_end_reason := self._early_end.check(
@@ -438,7 +438,7 @@ class LiveRun:
         if self.clock.zero is None:
             return
         result = self.triggers.evaluate(self.scheduler.plan)
-        if result.step and self.followed is not None:  # a kept network has no run to abort
+        if result.step and self.finished_plan is not None:  # a kept network has no run to abort
             cancel_at_s = self.clock.timeline() + INTERACTIVE_LEAD_S
             self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, cancel_at_s))
         elif result.abort or result.unmet:
@@ -513,7 +513,7 @@ class LiveRun:
     @property
     def agent_lost(self) -> bool:
         """Whether an agent is permanently lost."""
-        return bool(self.agent_events.gone)
+        return bool(self.agent_events.loss_reason)
 
     @property
     def expected(self) -> tuple[Expectation, ...]:
@@ -536,17 +536,17 @@ class LiveRun:
 
         A run that ended before its steady state also counts. A finished run whose network is kept does not.
         """
-        if self.followed is not None:
+        if self.finished_plan is not None:
             return False
         has_failed = self._ended and self.ended_by in ("interrupt", "timeout", "error")
         is_unsteady = self._ended and self.clock.zero is None
-        return has_failed or is_unsteady or bool(self.stop.asked) or self.clock.now() > self._timeout_s
+        return has_failed or is_unsteady or self.stop.is_requested or self.clock.now() > self._timeout_s
 
     @property
     def is_ending(self) -> bool:
         """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
         is_ended_or_about_to = self._ended or (self._is_interactive_only and self.clock.zero is not None)
-        return is_ended_or_about_to and self.followed is None
+        return is_ended_or_about_to and self.finished_plan is None
 
     @property
     def is_up(self) -> bool:
@@ -607,7 +607,7 @@ class LiveRun:
 
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-        self.followed = self.scheduler.plan  # this also marks the run as finished
+        self.finished_plan = self.scheduler.plan  # this also marks the run as finished
         if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
             self.agent_events.drops_samples = False
             self.if_reachable(

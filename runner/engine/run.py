@@ -156,22 +156,26 @@ def run_scenario(
         leftovers = live.heal()  # provisional: teardown reports leftovers more reliably
         live.loads.finish()
         rollback_failures = live.activities.roll_back()
-        keeps_network = live.is_listening and not stopping.asked and _is_kept(options.keep, scenario, live)
+        keeps_network = (
+            live.is_listening and not stopping.is_requested and _is_kept(options.keep, scenario, live)
+        )
         if not keeps_network:
             leftovers = live.tear_down()
         inputs.record_end(directory)
         live.finish(leftovers + rollback_failures, kept=keeps_network)
-        verdict = judge(live.judged, live.record)
+        verdict = judge(live.scenario_to_judge, live.record)
         # The deployment was kept in case the run failed. It held, so remove it and judge any late events.
         if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
             leftovers += live.deployment.remove()  # its teardown can still fail
             if live.journal_containers():
-                verdict = judge(live.judged, live.record)
+                verdict = judge(live.scenario_to_judge, live.record)
         # Write the verdict now, so that it survives a kill during the blind-spot analysis.
         _write_results(live, scenario, directory, verdict)
         if verdict.verdict == "held" and not options.skip_blind_spots:
-            verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
-            _write_results(live, live.judged, directory, verdict)
+            verdict = with_blind_spots(
+                verdict, live.scenario_to_judge, live.record, requested=options.blind_spots
+            )
+            _write_results(live, live.scenario_to_judge, directory, verdict)
         if keeps_network:
             emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
             live.keep_network()
@@ -186,7 +190,7 @@ def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
     """Keep or remove a deployment whose removal awaited the verdict; describe any leftovers."""
     if live.deployment is None:
         return []
-    if verdict.verdict != "held" and not live.stop.asked and (text := live.deployment.keep()):
+    if verdict.verdict != "held" and not live.stop.is_requested and (text := live.deployment.keep()):
         live.announce(text)
     return live.deployment.remove()
 
@@ -206,8 +210,10 @@ def _write_results(live: LiveRun, scenario: Scenario, directory: RunDirectory, v
     """Write the verdict and the judged scenario, unless the run directory has become unusable."""
     try:
         # An external controller has changed the scenario, so store the version that was judged.
-        if live.judged is not scenario:
-            directory.write_scenario(replace(live.judged, resolved=without_secrets(live.judged.resolved)))
+        if live.scenario_to_judge is not scenario:
+            directory.write_scenario(
+                replace(live.scenario_to_judge, resolved=without_secrets(live.scenario_to_judge.resolved))
+            )
             directory.write_plan(as_json(live.scheduler.plan))
         directory.write_verdict(verdict)
     except DirectoryError:

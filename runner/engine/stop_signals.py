@@ -18,19 +18,24 @@ class Stop:
     """A stop request. As a context manager in the main thread, it installs the signal handlers."""
 
     def __init__(self) -> None:
-        self.asked = 0
+        self.request_count = 0
         self.why = ""
         self._previous_handlers: dict[signal.Signals, object] = {}
 
     def ask(self, why: str) -> None:
         """Request a stop; a second request makes it urgent."""
-        self.asked += 1
+        self.request_count += 1
         self.why = self.why or why
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether a stop was requested."""
+        return self.request_count > 0
 
     @property
     def urgent(self) -> bool:
         """Whether a stop was requested more than once."""
-        return self.asked > 1
+        return self.request_count > 1
 
     def __enter__(self) -> Stop:
         if threading.current_thread() is threading.main_thread():

@@ -393,5 +393,5 @@ class WorkloadController:
         """Process queued events and renew the lease; raise _Interrupted if the run must end."""
         self._live.process_events(0)
         self._live.if_reachable(self._live.lease.renew_if_due)
-        if self._live.stop.asked or self._live.agent_lost:
+        if self._live.stop.is_requested or self._live.agent_lost:
             raise _Interrupted

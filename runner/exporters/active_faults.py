@@ -19,19 +19,19 @@ class ActiveFaults:
 
     def __init__(self) -> None:
         self.occurrences: dict[str, Occurrence] = {}
-        self.hit: dict[str, frozenset[str]] = {}
+        self.active: dict[str, frozenset[str]] = {}
         """Active occurrence of a step → its target nodes."""
         self._healing = False
         self._applied_until = -inf
 
     def feed(self, event: Event) -> None:
-        """Update ``hit``, the target nodes of each active fault occurrence, from one journal event.
+        """Update ``active``, the target nodes of each active fault occurrence, from one journal event.
 
-        On a change, ``hit`` is replaced instead of mutated.
+        On a change, ``active`` is replaced instead of mutated.
         """
         match event["event"]:
             case "run":
-                self.occurrences, self.hit, self._healing = {}, {}, False
+                self.occurrences, self.active, self._healing = {}, {}, False
                 self._applied_until = -inf
             case "step":
                 self.occurrences[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
@@ -49,9 +49,9 @@ class ActiveFaults:
                     self._set_active({})
 
     def _set_active(self, active: dict[str, frozenset[str]]) -> None:
-        """Store the active faults and their nodes in ``hit``, which stays the same object if unchanged."""
-        if active != self.hit:
-            self.hit = active
+        """Store the active faults and their nodes in ``active``, which stays the same object if unchanged."""
+        if active != self.active:
+            self.active = active
 
     def _active_at(self, t: float) -> dict[str, frozenset[str]]:
         """Return the affected nodes of each fault occurrence that is active at time ``t``."""

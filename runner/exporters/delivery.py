@@ -36,8 +36,7 @@ class Delivery:
         self._retry_at = 0.0
         self.min_drain_s = 0.0
         """The minimum time to keep retrying at shutdown. An exporter sets it with the same attribute."""
-        self.away = ""
-        """Why the target is unavailable; empty once a retry gets through."""
+        self.unavailable_reason = ""
         """The reason that the target is currently unavailable; otherwise empty."""
         self._thread = threading.Thread(target=self._work, name=f"export {name}", daemon=True)
         self._thread.start()
@@ -90,7 +89,7 @@ class Delivery:
                 wake_after_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
                 self._record_attempt(0, _describe_error(error))
-                self.away = _describe_error(error)
+                self.unavailable_reason = _describe_error(error)
                 self._back_off(error.after_s if isinstance(error, RetryableError) else None)
                 wake_after_s = 0.0
                 continue
@@ -103,7 +102,7 @@ class Delivery:
                 self._record_attempt(len(batch))
             batch = None
             self._backoff_s = FIRST_PAUSE_S
-            self.away = ""
+            self.unavailable_reason = ""
         if exporter is None:
             self._closed = True
         else:

@@ -65,7 +65,9 @@ class Exports:
 
     def unavailable_targets(self) -> dict[str, str]:
         """Map each currently unavailable target to the reason."""
-        return {delivery.name: reason for delivery in self._deliveries if (reason := delivery.away)}
+        return {
+            delivery.name: reason for delivery in self._deliveries if (reason := delivery.unavailable_reason)
+        }
 
     def finish(self) -> list[str]:
         """Drain the queues for up to ``DRAIN_TIMEOUT_S`` and describe any losses."""

@@ -64,10 +64,9 @@ class _Run:
         """Yield the event's document, then one for each fault that began or ended."""
         if event["event"] == "run":
             self._run = event
-        # ``hit`` maps each active fault occurrence to its nodes.
-        active_before, occurrences = self._faults.hit, self._faults.occurrences
+        active_before, occurrences = self._faults.active, self._faults.occurrences
         self._faults.feed(event)
-        active_now = self._faults.hit
+        active_now = self._faults.active
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
         for name in sorted(active_now.keys() ^ active_before.keys()):
             change, affected = (

@@ -86,7 +86,7 @@ class Metrics:
         self._runs = {
             run_key: metrics
             for run_key, metrics in self._runs.items()
-            if not run_key or metrics.left_at is None or metrics.left_at > cutoff
+            if not run_key or metrics.exited_at is None or metrics.exited_at > cutoff
         }
 
     def _campaign_metrics(self) -> Iterable[Family]:
@@ -125,14 +125,14 @@ class RunMetrics:
     run: Event = field(default_factory=dict)
     began: float | None = None
     ended: float | None = None
-    left_at: float | None = None
+    exited_at: float | None = None
     """The exit time of the run's process, if it had its own process."""
     left: int | None = None
     """The number of changes that could not be undone."""
     faults: ActiveFaults = field(default_factory=ActiveFaults)
-    begun: Counter[str] = field(default_factory=Counter)
+    activations: Counter[str] = field(default_factory=Counter)
     sent: dict[tuple[str, str], int] = field(default_factory=dict)
-    answers: Counter[tuple[str, str]] = field(default_factory=Counter)
+    outcome_counts: Counter[tuple[str, str]] = field(default_factory=Counter)
     verdict: Mapping[str, Any] = field(default_factory=dict)
 
     def feed(self, event: Event) -> None:
@@ -141,10 +141,10 @@ class RunMetrics:
         if kind == "run" and event.get("run") != self.run.get("run"):
             self._reset(left=self.left)  # the next run may begin before the next scrape
             self.began = _unix_time(event)
-        active_before = self.faults.hit
+        active_before = self.faults.active
         self.faults.feed(event)
-        for occurrence in self.faults.hit.keys() - active_before.keys():
-            self.begun[self.faults.occurrences[occurrence].step] += 1
+        for occurrence in self.faults.active.keys() - active_before.keys():
+            self.activations[self.faults.occurrences[occurrence].step] += 1
         if kind == "run":
             self.run = event
         elif kind == "load":
@@ -158,7 +158,7 @@ class RunMetrics:
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
                 self._reset()
-            self.left_at = _unix_time(event)
+            self.exited_at = _unix_time(event)
 
     def _reset(self, left: int | None = None) -> None:
         """Clear all but the last verdict; ``left`` is the number of unhealed changes to keep reporting."""
@@ -175,9 +175,13 @@ class RunMetrics:
         # ``sent`` is a running total. Outcomes are ranges of request numbers.
         for node, report in event["nodes"].items():
             self.sent[event["load"], node] = int(report["sent"])
-            self.answers[event["load"], "acknowledged"] += _count_in_ranges([report.get("acked") or ""])
+            self.outcome_counts[event["load"], "acknowledged"] += _count_in_ranges(
+                [report.get("acked") or ""]
+            )
             for outcome in ("refused", "unknown"):
-                self.answers[event["load"], outcome] += _count_in_ranges((report.get(outcome) or {}).values())
+                self.outcome_counts[event["load"], outcome] += _count_in_ranges(
+                    (report.get(outcome) or {}).values()
+                )
 
     def _run_metrics(self) -> Iterable[Family]:
         """Yield the current run's identity, times, unhealed changes and workload counters."""
@@ -203,13 +207,14 @@ class RunMetrics:
         yield _family(
             "seatrial_load_answers_total",
             tuple(
-                ({"load": load, "outcome": outcome}, count) for (load, outcome), count in self.answers.items()
+                ({"load": load, "outcome": outcome}, count)
+                for (load, outcome), count in self.outcome_counts.items()
             ),
         )
 
     def _fault_metrics(self) -> Iterable[Family]:
         """Yield whether each fault is active, its affected nodes per group, and its number of activations."""
-        occurrences, active = self.faults.occurrences, self.faults.hit
+        occurrences, active = self.faults.occurrences, self.faults.active
         kinds = {occurrence.step: occurrence.kind for occurrence in occurrences.values()}
         active_steps = {occurrences[name].step for name in active}
         group_of = {node["name"]: str(node["group"]) for node in self.run.get("nodes", ())}
@@ -236,7 +241,7 @@ class RunMetrics:
         )
         yield _family(
             "seatrial_fault_begun_total",
-            tuple(({"fault": step, "kind": kind}, self.begun[step]) for step, kind in kinds.items()),
+            tuple(({"fault": step, "kind": kind}, self.activations[step]) for step, kind in kinds.items()),
         )
 
     def _verdict_metrics(self) -> Iterable[Family]:

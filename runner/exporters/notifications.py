@@ -116,7 +116,7 @@ class _Run:
         """Yield notices for the faults that began or ended since the previous event."""
         # ``asked`` is the time for which a change was scheduled.
         now = float(event.get("asked", event["t"])) + SLACK_S
-        active, occurrences = self._faults.hit, self._faults.occurrences
+        active, occurrences = self._faults.active, self._faults.occurrences
         # Ended: no longer active, and not merely between two flaps.
         ended = [
             announced

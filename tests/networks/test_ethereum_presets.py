@@ -68,7 +68,7 @@ def test_peers_are_matched_by_address_although_the_identity_route_fails():
 
 def test_probe_accepts_a_geth_without_total_difficulty():
     ask, client = preset("geth").queries[0], MagicMock()
-    query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), ask=ask)
+    query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), spec=ask)
     body = json.dumps(RESPONSES["healthy", "eth_getBlockByNumber latest"]["body"])
     client.live.observation.queries_of.return_value = [
         (query, entry_without_credentials(query, 0.5, "", str))

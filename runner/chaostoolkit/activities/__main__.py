@@ -50,8 +50,8 @@ class _Pending:
 class ActivityServer:
     """Reads requests from ``request_fd`` and responds on ``response_fd``; both are private to it."""
 
-    def __init__(self, asks: int, response_fd: int, world: chaoslib_adapter.ActivityContext) -> None:
-        self._request_fd, self._response_fd = asks, response_fd
+    def __init__(self, request_fd: int, response_fd: int, context: chaoslib_adapter.ActivityContext) -> None:
+        self._request_fd, self._response_fd = request_fd, response_fd
         self._liveness_read_fd, self._liveness_write_fd = os.pipe()
         """A liveness pipe: every guard sees EOF on it when this process exits for any reason."""
         self._pending: dict[int, _Pending] = {}
@@ -60,7 +60,7 @@ class ActivityServer:
         """PIDs started by rollbacks, which are left running."""
         self._fork_servers: dict[tuple[str, ...], ForkServer] = {}
         """The fork servers, keyed by their preloaded modules."""
-        self._context = world
+        self._context = context
         self._queued: list[Message] | None = None
         """Requests queued while the configuration is loading."""
 
@@ -70,7 +70,7 @@ class ActivityServer:
         while True:
             ready = self._wait()
             for modules, fork_server in list(self._fork_servers.items()):
-                if fork_server.tells in ready:
+                if fork_server.response_fd in ready:
                     self._read_fork_server(modules, fork_server)
             for descriptor in ready & set(self._pending):
                 self._read_response(descriptor)
@@ -88,7 +88,7 @@ class ActivityServer:
         # Closing this pipe makes every guard kill its activity.
         os.close(self._liveness_write_fd)
         for fork_server in self._fork_servers.values():
-            os.close(fork_server.asks)
+            os.close(fork_server.request_fd)
             if not fork_server.ready:
                 with suppress(ProcessLookupError):
                     os.kill(fork_server.pid, signal.SIGKILL)
@@ -108,7 +108,7 @@ class ActivityServer:
         for descriptor in (
             self._request_fd,
             *self._pending,
-            *(server.tells for server in self._fork_servers.values()),
+            *(server.response_fd for server in self._fork_servers.values()),
         ):
             poll.register(descriptor, select.POLLIN)
         timeout_ms = 1000 * WAKE_S if self._pending or self._fork_servers else None
@@ -219,7 +219,7 @@ class ActivityServer:
             del self._fork_servers[modules]
             reaped_pids, _ = reap()
             self._guards -= reaped_pids
-            responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.owed]
+            responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.unanswered_ids]
         for response in responses:
             self._respond(response, **response)
 
@@ -251,7 +251,9 @@ class ActivityServer:
     def _start(self, task: Task, callback: ResultCallback) -> None:
         """Start a task under a guard process; ``callback`` will receive its result."""
         # The guard must close the server's own descriptors, including both pipes of each fork server.
-        fork_server_fds = (fd for server in self._fork_servers.values() for fd in (server.asks, server.tells))
+        fork_server_fds = (
+            fd for server in self._fork_servers.values() for fd in (server.request_fd, server.response_fd)
+        )
         guarded = start(
             task,
             self._liveness_read_fd,

@@ -49,30 +49,30 @@ class ForkServer:
     """A handle to a fork server. ``unanswered_ids`` identifies its outstanding ``run`` requests."""
 
     pid: int
-    asks: int
-    tells: int
+    request_fd: int
+    response_fd: int
     ready: bool = False
-    owed: set[Any] = field(default_factory=set)
+    unanswered_ids: set[Any] = field(default_factory=set)
     _partial_line: bytes = b""
 
     def ask(self, message: Any) -> None:
         """Write a request to the fork server's pipe."""
         if message["do"] == "run":
-            self.owed.add(message["id"])
+            self.unanswered_ids.add(message["id"])
         with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect
-            os.write(self.asks, json.dumps(message).encode() + b"\n")
+            os.write(self.request_fd, json.dumps(message).encode() + b"\n")
 
     def read_responses(self) -> list[dict[str, Any]] | None:
         """Return the responses received, or None if the server has exited."""
-        data = os.read(self.tells, _CHUNK)
+        data = os.read(self.response_fd, _CHUNK)
         if not data:
-            os.close(self.tells)
-            os.close(self.asks)
+            os.close(self.response_fd)
+            os.close(self.request_fd)
             return None
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         self.ready = True
         responses = [json.loads(line) for line in lines if line]
-        self.owed -= {response["id"] for response in responses}
+        self.unanswered_ids -= {response["id"] for response in responses}
         return responses
 
 

@@ -91,24 +91,20 @@ class _Export:
     left_out: list[Omission] = field(default_factory=list)
     around: dict[str, Any] = field(init=False)
     """The configuration and secrets, if any."""
-    foreign: frozenset[str] = field(init=False)
+    third_party_steps: frozenset[str] = field(init=False)
     """The steps that are Chaos Toolkit activities."""
     resolved: dict[str, Any] = field(init=False)
     """The resolved scenario, in which only the timeline and the expectations name steps."""
-    reached: set[str] = field(default_factory=set)
+    sequential_steps: set[str] = field(default_factory=set)
     """The steps that start only when the method reaches them."""
 
     def __post_init__(self) -> None:
-        """Derive the remaining fields from the scenario, and omit the abort rules that name a step.
-
-        ``around`` gets the configuration and secrets, and ``foreign`` the names of the steps that are Chaos
-        Toolkit activities.
-        """
+        """Derive the remaining fields from the scenario, and omit the abort rules that name a step."""
         toolkit_section = self.scenario.resolved.get("chaostoolkit") or {}
         configuration = {**self._parameters(), **toolkit_section.get("configuration", {})}
         context = {"configuration": configuration, "secrets": toolkit_section.get("secrets")}
         self.around = {key: value for key, value in context.items() if value}
-        self.foreign = frozenset(
+        self.third_party_steps = frozenset(
             step.name for step in self.scenario.timeline if step.fault.toolkit_activity()
         )
         steps = {step.name for step in self.scenario.timeline}
@@ -160,8 +156,7 @@ class _Export:
         """Yield one probe per expectation."""
         raw = self.resolved.get("expect", ())
         for expectation, fields in zip(self.scenario.expect, raw, strict=True):
-            # ``foreign`` names the steps that are Chaos Toolkit activities.
-            if expectation.of in self.foreign:
+            if expectation.of in self.third_party_steps:
                 reason = (
                     f"'{expectation.of}' is run by Chaos Toolkit, "
                     "which does not report its end time to Seatrial"
@@ -192,9 +187,9 @@ class _Export:
                 )
                 unbounded_step = ""
             else:
-                self.reached.add(step.name)
+                self.sequential_steps.add(step.name)
                 awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
-                if awaited_step in self.foreign:
+                if awaited_step in self.third_party_steps:
                     # The method waits for an activity's end only if it is the previous step.
                     uncertain_step = awaited_step if awaited_step != previous_step else ""
                 else:
@@ -205,7 +200,7 @@ class _Export:
                         f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown"
                     )
                 yield self._sequential_activity(step, raw[step.name], start_s - previous_start_s)
-                if step.name in self.foreign:
+                if step.name in self.third_party_steps:
                     unbounded_step = step.name
             previous_start_s, previous_step = start_s, step.name
 
@@ -215,13 +210,17 @@ class _Export:
         A Chaos Toolkit activity cannot be scheduled. A step that is timed relative to an
         unscheduled step can be only if its ``at`` can be rewritten without that step.
         """
-        if step.name in self.foreign:
+        if step.name in self.third_party_steps:
             return None
-        if step.at is None or step.at.anchor not in ("start", "end") or step.at.name not in self.reached:
+        if (
+            step.at is None
+            or step.at.anchor not in ("start", "end")
+            or step.at.name not in self.sequential_steps
+        ):
             return {}
         anchor_step = next(s for s in self.scenario.timeline if s.name == step.at.name)
         start = without(step, anchor_step)
-        return None if start is None or start.name in self.reached else {"at": str(start)}
+        return None if start is None or start.name in self.sequential_steps else {"at": str(start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
         """Build the activity for a step that starts ``wait_s`` seconds after the method reaches it.

@@ -50,7 +50,7 @@ class RunProcess(ControlClient):
             start_new_session=True,
         )
         super().__init__(Path())
-        self.over: Mapping[str, Any] = {}
+        self.outcome: Mapping[str, Any] = {}
         """The run's outcome: exit code, verdict, reasons and errors."""
         self._last_error_line = "the process that runs the network exited"
         self._exited = threading.Event()
@@ -80,7 +80,7 @@ class RunProcess(ControlClient):
     def _receive(self, message: Mapping[str, Any]) -> None:
         """Record the run directory or the outcome from a child's message, and print its note."""
         self.run = Path(message.get("run", self.run))
-        self.over = message.get("over", self.over)
+        self.outcome = message.get("over", self.outcome)
         if "note" in message:
             print(message["note"], file=sys.stderr, flush=True)
 
@@ -96,18 +96,18 @@ class RunProcess(ControlClient):
     @property
     def exit_reason(self) -> str:
         """The reason that the subprocess ended; empty while it is running and has reported no outcome."""
-        if not self.wait(0) and not self.over:
+        if not self.wait(0) and not self.outcome:
             return ""
         return "; ".join(self.reasons) or self._last_error_line
 
     @property
     def reasons(self) -> list[str]:
-        """The messages that explain the run's outcome (``over``): its problems, then its reasons.
+        """The messages that explain the run's outcome: its problems, then its reasons.
 
         The outcome's own message comes first, unless one of the others already contains it.
         """
-        reasons = [str(reason) for key in ("problems", "reasons") for reason in self.over.get(key, ())]
-        message = str(self.over.get("message") or "")
+        reasons = [str(reason) for key in ("problems", "reasons") for reason in self.outcome.get(key, ())]
+        message = str(self.outcome.get("message") or "")
         return (
             [message, *reasons] if message and not any(message in reason for reason in reasons) else reasons
         )

@@ -1,6 +1,6 @@
 """State for externally controlled runs, client sessions and deferred control replies.
 
-A run normally follows its plan. In a ``led`` run, a client of the control socket decides when the timeline
+A run normally follows its plan. In an externally controlled run, a control client decides when the timeline
 starts and when the run ends.
 """
 
@@ -17,15 +17,15 @@ class RequestRefused(Exception):
 
 
 class RunControl:
-    """Start permission and deferred replies for a run. ``led`` marks an externally controlled run."""
+    """Start permission and deferred replies for a run."""
 
-    def __init__(self, *, led: bool) -> None:
-        self.led = led
-        self._begins_at = None if led else 0.0
-        self.was_steady = not led
+    def __init__(self, *, externally_controlled: bool) -> None:
+        self.is_externally_controlled = externally_controlled
+        self._begins_at = None if externally_controlled else 0.0
+        self.was_steady = not externally_controlled
         """Whether the steady state was reached while waiting for ``begin``."""
         self._waiting: list[Callable[[], bool]] = []
-        self.present: dict[str, set[str]] = {}
+        self.steps_by_session: dict[str, set[str]] = {}
         """Client session on a kept network → the names of its steps."""
 
     def begin(self, now: float) -> None:
@@ -41,17 +41,17 @@ class RunControl:
     def tolerates_unsteady(self, now: float) -> bool:
         """Return whether the loss of a previously reached steady state is tolerated at ``now``.
 
-        Only an externally controlled (``led``) run tolerates it: until its client sends ``begin``, and for
+        Only an externally controlled run tolerates it: until its client sends ``begin``, and for
         ``STEADY_AGAIN_TIMEOUT_S`` after that.
         """
-        if not self.led or not self.was_steady:
+        if not self.is_externally_controlled or not self.was_steady:
             return False
         return self._begins_at is None or now < self._begins_at + STEADY_AGAIN_TIMEOUT_S
 
-    def defer_reply(self, answered: Callable[[], bool]) -> None:
-        """Defer a control reply: poll the callback ``answered``, starting now, until it returns True."""
-        if not answered():
-            self._waiting.append(answered)
+    def defer_reply(self, try_reply: Callable[[], bool]) -> None:
+        """Defer a control reply: poll the callback ``try_reply``, starting now, until it returns True."""
+        if not try_reply():
+            self._waiting.append(try_reply)
 
     def retry_replies(self) -> None:
         """Poll the control requests whose replies were deferred."""

@@ -40,8 +40,8 @@ class TimelineContext(Timeline, Protocol):
     triggers: Triggers
     watch: LiveJudge
     reachability: ReachabilityMonitor
-    followed: Plan | None
-    judged: Scenario
+    finished_plan: Plan | None
+    scenario_to_judge: Scenario
 
     @property
     def expected(self) -> tuple[Expectation, ...]:
@@ -91,7 +91,9 @@ class TimelineRequests:
         used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
         # ``whose`` is the ID of the client's session, if it has one.
-        session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
+        session_steps = (
+            live.run_control.steps_by_session.get(str(message["whose"])) if "whose" in message else set()
+        )
         if session_steps is None:
             raise RequestRefused("the experiment is over")
         for step in steps:
@@ -110,7 +112,7 @@ class TimelineRequests:
             since_s=since_s,
             seed=message.get("seed"),
             # Only an externally controlled run keeps its blast radius and quorum limits.
-            unlimited=not live.run_control.led,
+            unlimited=not live.run_control.is_externally_controlled,
         )
         new_step_names = {step["name"] for step in steps}
         require_injectable(extended_plan, new_step_names, live.driver.network)
@@ -207,7 +209,7 @@ class TimelineRequests:
                 edits.cancel_steps(live.scheduler.plan, message["steps"], at), at, reply
             )
             return
-        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        session_steps = live.run_control.steps_by_session.get(str(message.get("whose")), set())
         plan = (
             edits.cancel_steps(live.scheduler.plan, session_steps, at)
             if session_steps
@@ -218,13 +220,13 @@ class TimelineRequests:
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End a session's active faults and cancel its pending steps. ``whose`` is the session's ID."""
         live, at = self._live, self._earliest_start()
-        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        session_steps = live.run_control.steps_by_session.get(str(message.get("whose")), set())
         self._end_faults_and_reply(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
 
     def _leave(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Withdraw a session's steps and close the session."""
         self._withdraw(message, reply)
-        self._live.run_control.present.pop(str(message.get("whose")), None)
+        self._live.run_control.steps_by_session.pop(str(message.get("whose")), None)
 
     def _end_faults_and_reply(self, new_plan: Plan, at: float, reply: Reply) -> None:
         """Switch to a plan that ends some faults at ``at``, and reply once they have ended."""
@@ -259,15 +261,15 @@ class TimelineRequests:
         live = self._live
         plan = live.scheduler.plan
         # Keeping the network clears the scheduler's faults, but the run's client still asks about them.
-        if live.run_control.led and live.followed is not None:
-            plan = live.followed
+        if live.run_control.is_externally_controlled and live.finished_plan is not None:
+            plan = live.finished_plan
         expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.load_document(
             {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
         )
         now = self._now()
         # A kept network outlives its run, so only an externally controlled run is over for its client.
-        is_over = live.over and live.run_control.led
+        is_over = live.over and live.run_control.is_externally_controlled
         closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
         reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
 
@@ -345,14 +347,19 @@ class TimelineRequests:
                 self._refuse_if_over()
                 return False
             # On a network that was kept after its run, earlier sessions may have left steps.
-            if live.followed is not None:
+            if live.finished_plan is not None:
                 self._forget_finished_steps()
             # A message with ``whose`` opens a client session with that ID.
             session = {}
             if "whose" in message:
                 session["whose"] = message["whose"]
-                live.run_control.present[str(message["whose"])] = set()
-            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **session})
+                live.run_control.steps_by_session[str(message["whose"])] = set()
+            reply(
+                {
+                    "since_s": 0.0 if live.run_control.is_externally_controlled else live.clock.timeline(),
+                    **session,
+                }
+            )
             return True
 
         self._defer(try_reply, reply)
@@ -386,7 +393,7 @@ class TimelineRequests:
         inconclusive. ``skipped`` omits the scenario's own expectations.
         """
         live = self._live
-        if not live.run_control.led:
+        if not live.run_control.is_externally_controlled:
             raise RequestRefused(
                 "this network has no externally controlled run to finish: use 'seatrial down' to stop it"
             )
@@ -395,7 +402,7 @@ class TimelineRequests:
         if not live.over:
             scenario = edits.with_actual_durations(live.scheduler.plan)
             added_expectations = message.get("expect") or ()
-            live.judged = edits.with_expectations(
+            live.scenario_to_judge = edits.with_expectations(
                 scenario, added_expectations, skipped=bool(message.get("skipped"))
             )
             if failure_reasons and not interrupt_reason:
@@ -408,7 +415,7 @@ class TimelineRequests:
             live.end("plan", "")
 
         def try_reply() -> bool:
-            is_finished = live.followed is not None
+            is_finished = live.finished_plan is not None
             if is_finished:
                 reply({})
             return is_finished

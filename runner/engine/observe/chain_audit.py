@@ -73,11 +73,11 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
     These are the highest heights that all nodes, half of the nodes and two nodes have reached. They are
     followed by ``SPREAD`` heights, evenly spaced from the first height seen in the run up to the median tip.
     """
-    tips = sorted(chain.reached for chain in chains if chain.reached is not None)
+    tips = sorted(chain.last_height for chain in chains if chain.last_height is not None)
     if not tips:
         return []
     median = tips[(len(tips) - 1) // 2]
-    first_height = min(chain.first for chain in chains if chain.first is not None)
+    first_height = min(chain.first_height for chain in chains if chain.first_height is not None)
     lowest_height = min(median, max(1, first_height))
     second_highest = tips[-2] if len(tips) > 1 else tips[0]
     return [
@@ -92,12 +92,12 @@ class _NodeAudit:
     def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
         assert chain.lookup is not None
         self._fact = chain.fact
-        self._query = chain.lookup.question
+        self._query = chain.lookup.definition
         self._slots = chain.slots.fresh_copy()
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
         self._heights = [
-            height for height in heights if chain.reached is not None and height <= chain.reached
+            height for height in heights if chain.last_height is not None and height <= chain.last_height
         ]
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
@@ -123,13 +123,10 @@ class _NodeAudit:
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
         """Record the block hash in a response, or why it has none, and continue the empty-slot check."""
         key, status = self._query.key, response["status"]
-        query = QueryState(self._query, patience=1)
+        query = QueryState(self._query, max_missed_samples=1)
         # Parse the response as a polled one, by wrapping it in a minimal sample.
-        outcome: bool | str
-        if 200 <= status < 300:
-            outcome = True
-        else:
-            outcome = f"status {status}" if status else response.get("why", "")
+        failure = f"status {status}" if status else response.get("why", "")
+        outcome = True if 200 <= status < 300 else failure
         sample = {
             "answers": {key: outcome},
             "bodies": {key: response.get("body", "")},

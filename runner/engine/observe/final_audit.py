@@ -38,7 +38,7 @@ def run_audit(live: AuditContext) -> None:
 
     def must_stop(timeout_s: float) -> bool:
         is_late = live.clock.now() - started_at > BUDGET * timeout_s
-        return is_late or bool(live.stop.asked or live.agent_lost)
+        return is_late or live.stop.is_requested or live.agent_lost
 
     def fetch(requests: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
         if must_stop(timeout_s):

@@ -24,7 +24,7 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
         emit(live.write, WatchedEvent, **live.driver.link.request("watched", within_s=5.0))
     with suppress(LinkError):
         while not logs.drain(until):
-            if live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S:
+            if live.stop.is_requested or live.clock.now() > until + DRAIN_WITHIN_S:
                 break
             live.process_events(0)
     with suppress(LinkError):

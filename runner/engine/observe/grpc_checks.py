@@ -8,9 +8,9 @@ from pathlib import Path
 from runner.scenario.model import Observe
 
 
-def grpc_problems(asks: Iterable[Observe], folder: Path, label: str = "observe") -> list[str]:
+def grpc_problems(queries: Iterable[Observe], folder: Path, label: str = "observe") -> list[str]:
     """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
-    calls = {(query.grpc, query.descriptors, str(query.params)): query for query in asks if query.grpc}
+    calls = {(query.grpc, query.descriptors, str(query.params)): query for query in queries if query.grpc}
     if not calls:
         return []
     try:

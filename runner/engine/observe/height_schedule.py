@@ -96,7 +96,7 @@ class HeightSchedule:
         for fact, chains, common in reversed(self._layers) if is_reversed else self._layers:
             for query, height in self._heights(fact, chains, common, t):
                 if query is not None and height is not None:
-                    chosen[query.question.key] = query.question.height(height)
+                    chosen[query.definition.key] = query.definition.height(height)
         return chosen
 
     def _heights(
@@ -109,7 +109,8 @@ class HeightSchedule:
         """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
-            chain.lookup is chain.spare and not chain.awaits_reread(t + REPEAT_S) for chain in chains.values()
+            chain.lookup is chain.reread_lookup and not chain.awaits_reread(t + REPEAT_S)
+            for chain in chains.values()
         ):
             return
         tips = {node: chain.tip for node, chain in chains.items() if chain.tip is not None}
@@ -118,11 +119,11 @@ class HeightSchedule:
             chain = chains[node]
             control_height = chain.slots.next_height()
             reread_height = chain.reread_height(t)
-            yield chain.spare or chain.lookup, reread_height
+            yield chain.reread_lookup or chain.lookup, reread_height
             yield chain.lookup, control_height
             yield from chain.next_batch()
-            can_compare = chain.lookup is not chain.spare
-            is_needed_for_reread = chain.spare is None and reread_height is not None
+            can_compare = chain.lookup is not chain.reread_lookup
+            is_needed_for_reread = chain.reread_lookup is None and reread_height is not None
             if can_compare and control_height is None and not is_needed_for_reread:
                 free_nodes.add(node)
         if free_nodes:

@@ -59,18 +59,18 @@ class LogArchive:
                     for earlier, later in zip(steps[::2], steps[1::2], strict=True)
                 ]
 
-    def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], asked: float) -> None:
+    def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], requested_at: float) -> None:
         """Store an agent's excerpt of a node's log, and record when each part of it was written.
 
         Each entry has lines (``text``), and the ``ages`` in seconds of its start and end. Ages count back
-        from ``asked``, the run-clock time at which the excerpt was requested.
+        from ``requested_at``, the run-clock time at which the excerpt was requested.
         """
         path = self._folder / f"{node}{EXCERPT_SUFFIX}"
         self._paths[node], self._growth[node] = str(path), []
         with suppress(OSError), path.open("wb") as file:
             for entry in entries:
                 file.write("".join(f"{line}\n" for line in entry["text"]).encode(errors="replace"))
-                start, end = (max(0.0, asked - age) for age in entry["ages"])
+                start, end = (max(0.0, requested_at - age) for age in entry["ages"])
                 self._growth[node].append(Growth(file.tell(), start, end))
 
     def close(self) -> None:

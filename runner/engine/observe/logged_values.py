@@ -14,11 +14,11 @@ class LoggedValues:
     """One node's log facts since the previous sample, line by line."""
 
     def __init__(self, queries: Sequence[QueryState]) -> None:
-        self._derived = [query for query in queries if query.question.ask.is_derived]
+        self._derived = [query for query in queries if query.definition.spec.is_derived]
         self._source = {
             fact: query
             for query in reversed(by_precedence(queries))
-            for fact in query.question.observer.facts
+            for fact in query.definition.observer.facts
         }
         """Fact → the query whose value takes precedence."""
         self._lines: list[dict[str, Any]] = []
@@ -46,8 +46,8 @@ class LoggedValues:
         for derived_query in self._derived:
             # Inputs from different lines may belong to different blocks, so only whole lines are used.
             absent = self._source.keys() - values.keys()
-            for name, value in derived_query.question.observer.reading(json.dumps(values)).facts.items():
-                missing_inputs = inputs_of(derived_query.question.ask.facts[name], absent)
+            for name, value in derived_query.definition.observer.reading(json.dumps(values)).facts.items():
+                missing_inputs = inputs_of(derived_query.definition.spec.facts[name], absent)
                 if value is not None and self._source[name] is derived_query and not missing_inputs:
                     values[name] = value
 

@@ -19,14 +19,14 @@ class NodeChain:
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self.fact = fact
-        self._sources = [query for query in queries if fact in query.question.observer.points]
-        self.layer = next((query.question.ask.layer for query in self._sources), "")
-        self._lookups = [query for query in self._sources if query.question.is_by_height]
+        self._sources = [query for query in queries if fact in query.definition.observer.points]
+        self.layer = next((query.definition.spec.layer for query in self._sources), "")
+        self._lookups = [query for query in self._sources if query.definition.is_by_height]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
-        self.spare = next((query for query in self._lookups if query.question.on_demand), None)
+        self.reread_lookup = next((query for query in self._lookups if query.definition.on_demand), None)
         """A query by height that is not used for comparing nodes."""
-        self._has_tip_query = any(not query.question.is_by_height for query in self._sources)
+        self._has_tip_query = any(not query.definition.is_by_height for query in self._sources)
         # The head may be reorganised, so its earlier blocks matter only if a predicate compares them.
         self._anchored = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
@@ -34,15 +34,15 @@ class NodeChain:
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
         is_batched = fact in watched.reorgs and self._has_tip_query
-        self._batch = [query for query in self._lookups if is_batched and query.question.batched]
+        self._batch = [query for query in self._lookups if is_batched and query.definition.batched]
         self._batches = BlockBatches()
         self._anchors_first = False
         self.slots = EmptySlots()
         self.tip: int | None = None
         """The node's height in the latest sample; None if it is unknown."""
-        self.reached: int | None = None
+        self.last_height: int | None = None
         """The latest height that the running process reported."""
-        self.first: int | None = None
+        self.first_height: int | None = None
         """The first height that the node reported."""
         self._point: Sequence[Any] | None = None
 
@@ -56,7 +56,7 @@ class NodeChain:
         self.anchors.restarted(t)
         self._batches.restarted()
         self.slots = EmptySlots()
-        self.tip = self.reached = None
+        self.tip = self.last_height = None
 
     def update(self, facts: Mapping[str, Any], t: float) -> None:
         """Update the chain from the node's current facts, and correct the blocks it returned by height."""
@@ -74,30 +74,36 @@ class NodeChain:
                 self._tracer.saw_tip((block_height, point[1]), t)
         tip = block_height if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
-        if self.tip is not None and self.tip != self.reached:
-            self.reached = self.tip
-            if self.first is None:
-                self.first = self.tip
+        if self.tip is not None and self.tip != self.last_height:
+            self.last_height = self.tip
+            if self.first_height is None:
+                self.first_height = self.tip
             self.slots.saw_tip(self.tip)
             if self._batch:
                 self._batches.saw_tip(self.tip)
 
     def _correct_lookups(self) -> None:
         """Add proven empty slots to the blocks that were read by height, and drop blocks above the tip."""
-        batch = {query.asked: query.result(self.fact) for query in self._batch if query.asked is not None}
+        batch = {
+            query.requested_height: query.result(self.fact)
+            for query in self._batch
+            if query.requested_height is not None
+        }
         empty_heights = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
-            if lookup.asked is None:
+            if lookup.requested_height is None:
                 continue
-            points = lookup.fresh.get(self.fact, [])
-            if lookup.question.batched:
-                if lookup.asked in empty_heights:
-                    points.append([lookup.asked, EMPTY])
-            elif (empty_height := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
+            points = lookup.new_points.get(self.fact, [])
+            if lookup.definition.batched:
+                if lookup.requested_height in empty_heights:
+                    points.append([lookup.requested_height, EMPTY])
+            elif (
+                empty_height := self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
+            ) is not None:
                 points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
-            lookup.fresh[self.fact] = [
-                block for block in points if self.reached is not None and block[0] <= self.reached
+            lookup.new_points[self.fact] = [
+                block for block in points if self.last_height is not None and block[0] <= self.last_height
             ]
 
     def awaits_reread(self, t: float) -> bool:
@@ -111,10 +117,12 @@ class NodeChain:
         that were requested as one batch go to the tracer together.
         """
         confirmed: set[Point] = set()
-        if self._tracer and (batch := [query for query in self._batch if query.asked is not None]):
+        if self._tracer and (batch := [query for query in self._batch if query.requested_height is not None]):
             points = [point for query in batch for point in query.points(self.fact)]
             confirmed.update(self._tracer.check(points, min(query.sent for query in batch), rereads=True))
-        for query in (query for query in self._sources if query.responded and not query.question.batched):
+        for query in (
+            query for query in self._sources if query.has_new_response and not query.definition.batched
+        ):
             points = query.points(self.fact)
             confirmed.update(self.anchors.check(points, query.sent))
             confirmed.update(self._tracer.check(points, query.sent) if self._tracer else ())

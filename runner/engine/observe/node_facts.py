@@ -48,27 +48,27 @@ class _ParsedResponse(NamedTuple):
 
 @dataclass
 class QueryState:
-    """The state of one query. ``answers`` is None while it is unknown whether the node responds."""
+    """The state of one query. ``is_responsive`` is None while it is unknown whether the node responds."""
 
-    question: NodeQuery
-    patience: int
+    definition: NodeQuery
+    max_missed_samples: int
     """Number of consecutive samples without a response after which the facts expire."""
-    always_dated: bool = False
+    always_predates_sample: bool = False
     """Whether the query's facts are normally older than the sample."""
-    answers: bool | None = None
+    is_responsive: bool | None = None
     why: str = ""
     facts: dict[str, Any] = field(default_factory=dict)
-    fresh: dict[str, list[Any]] = field(default_factory=dict)
+    new_points: dict[str, list[Any]] = field(default_factory=dict)
     """Recent points from the latest response."""
-    heard: bool = False
+    has_completed: bool = False
     """Whether the query has ever completed, successfully or not."""
-    asked: int | None = None
+    requested_height: int | None = None
     """The height requested for the latest response."""
-    responded: bool = False
+    has_new_response: bool = False
     """Whether the latest sample brought a readable response."""
     sent: float = -math.inf
     """When the request behind ``facts`` was sent, on the run's clock."""
-    dated: bool = False
+    predates_sample: bool = False
     """Whether the journal must state ``sent``."""
     response: Literal["none", "error", "invalid"] = field(default="none", kw_only=True)
     """What the node sent instead of a usable response."""
@@ -84,54 +84,61 @@ class QueryState:
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
         """Update this query's state from the sample at ``t``, and return whether anything changed."""
-        key = self.question.key
-        if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
+        key = self.definition.key
+        if (
+            self.definition.on_demand
+            and self.requested_height is None
+            and key not in sample.get("answers", ())
+        ):
             return False  # the usual case, at every node of a large network
         previous_facts = self.facts
-        previous_state = self.answers, self.why, previous_facts, self.dated
-        self.fresh, self.asked, self.responded = {}, None, False
+        previous_state = self.is_responsive, self.why, previous_facts, self.predates_sample
+        self.new_points = {}
+        self.requested_height = None
+        self.has_new_response = False
         self._body = sample.get("bodies", {}).get(key, self._body)
         # The outcome is True for a success, a text for a failure, and None if no response has come.
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
             return self._on_missed_poll()
-        self._awaited, self.heard = 0, True
+        self._awaited = 0
+        self.has_completed = True
         # A response that is older than the sample carries its own send time, which the journal must state.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
-        self.dated = self.always_dated or sent_at is not None
-        if self.question.is_by_height:
-            self.asked = _height_as_int(sample.get("asked", {}).get(key))
+        self.predates_sample = self.always_predates_sample or sent_at is not None
+        if self.definition.is_by_height:
+            self.requested_height = _height_as_int(sample.get("asked", {}).get(key))
             self._absent = outcome == "status 404"
         # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
         if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
             self._set_status(None, limit_reason)
-        elif outcome is True or (self.question.observer.tells_errors and outcome.startswith("status")):
+        elif outcome is True or (self.definition.observer.tells_errors and outcome.startswith("status")):
             self._parse_response(sample, outcome, wall_of)
         else:
             self._set_status(False, str(outcome))
             self.response = "error" if outcome.startswith("status") else "none"
         if self._absent and not self.facts:
             self.facts = previous_facts  # an empty slot leaves the latest block in place
-        is_new = self.dated or bool(self.fresh) or self.asked is not None
-        return is_new or previous_state != (self.answers, self.why, self.facts, self.dated)
+        is_new = self.predates_sample or bool(self.new_points) or self.requested_height is not None
+        return is_new or previous_state != (self.is_responsive, self.why, self.facts, self.predates_sample)
 
     @property
     def failed(self) -> bool:
         """Whether there is no usable response, or only one with an error."""
-        return not self.answers or bool(self._read and self._read.reading.error)
+        return not self.is_responsive or bool(self._read and self._read.reading.error)
 
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
-        points = self.fresh.get(fact, [])
+        points = self.new_points.get(fact, [])
         # A response that was not requested by height also lists known blocks, and the tip.
-        if self.asked is None and self.responded and self._read is not None:
+        if self.requested_height is None and self.has_new_response and self._read is not None:
             points = [*self._read.reading.points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
         """Return ``found``, ``absent`` or ``failed`` for the block at the requested height."""
-        if any(height == self.asked for height, _ in self.points(fact)):
+        if any(height == self.requested_height for height, _ in self.points(fact)):
             return "found"
         return "absent" if self._absent else "failed"
 
@@ -141,7 +148,7 @@ class QueryState:
         A query by height also forgets the block that it last returned.
         """
         self._read = None
-        if self.question.is_by_height:
+        if self.definition.is_by_height:
             self.facts = {}
 
     def discard(self, before: float) -> None:
@@ -150,21 +157,21 @@ class QueryState:
         ``before`` is the restart time. A regular query (not by height) then counts as unanswered again.
         """
         if self.sent < before:
-            self._read = self.asked = None
-            self.responded = False
-            self.facts, self.fresh = {}, {}
-            if self.answers and not self.question.is_by_height:
+            self._read = self.requested_height = None
+            self.has_new_response = False
+            self.facts, self.new_points = {}, {}
+            if self.is_responsive and not self.definition.is_by_height:
                 self._set_status(None, NO_RESPONSE_YET)
 
     def _observer_limit_reason(self, outcome: str) -> str:
         """Return the reason if the failure is a limit of Seatrial's polling and not the node's fault."""
-        if self.question.ask.command and outcome == "timeout":
+        if self.definition.spec.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
         return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         """Extract the facts and blocks from a response body, and set the query's status."""
-        key = self.question.key
+        key = self.definition.key
         old_points = self._read.reading.points if self._read else None
         try:
             reading = self._reading()
@@ -172,10 +179,10 @@ class QueryState:
             self._set_status(False, str(error) if outcome is True else str(outcome))
             self.response = "invalid" if outcome is True else "error"
             return
-        self.responded = True
+        self.has_new_response = True
         # A repeated body has the same timestamp, so its clock offset must be recomputed.
         timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
-        facts = facts_at(reading, self.question.node, timestamp, wall_of)
+        facts = facts_at(reading, self.definition.node, timestamp, wall_of)
         # Ignore jitter in the clock offset, which would otherwise be journalled with every sample.
         old_offset, new_offset = (values.get("clock_error") for values in (self.facts, facts))
         if (
@@ -185,18 +192,18 @@ class QueryState:
         ):
             facts["clock_error"] = old_offset
         # Blocks count as new if the response has changed, or was requested by height.
-        if reading.points is not old_points or self.asked is not None:
-            self.fresh = {name: list(points) for name, points in reading.points.items()}
+        if reading.points is not old_points or self.requested_height is not None:
+            self.new_points = {name: list(points) for name, points in reading.points.items()}
         # A query by height: a success or a "no such block" error means that a missing block does not exist.
-        if self.asked is not None:
+        if self.requested_height is not None:
             self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
             facts = self._record_history(facts)
         self._set_status(True, reading.why, facts)
 
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
         """Extract facts from a matching log line. Return those that are not derived from timestamps."""
-        reading = self.question.observer.reading(line)
-        facts = facts_at(reading, self.question.node, t, wall_of)
+        reading = self.definition.observer.reading(line)
+        facts = facts_at(reading, self.definition.node, t, wall_of)
         self.facts |= facts
         self._logged |= dict.fromkeys(facts, t)
         return reading.facts
@@ -214,13 +221,14 @@ class QueryState:
         self._awaited += 1
         # Queries by height are sent only on demand, so they never expire. A query that has failed or never
         # responded keeps its status.
-        if self.question.is_by_height or not (self.heard and self.answers):
+        if self.definition.is_by_height or not (self.has_completed and self.is_responsive):
             return False
-        if self._awaited >= self.patience:
+        if self._awaited >= self.max_missed_samples:
             self._set_status(None, NO_RESPONSE_YET)
             return True
-        was_dated, self.dated = self.dated, True
-        return not was_dated
+        has_changed = not self.predates_sample
+        self.predates_sample = True
+        return has_changed
 
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
         """Record blocks fetched by height as history, and keep the highest as the fact's value.
@@ -230,22 +238,24 @@ class QueryState:
         result = dict(facts)
         for name, value in facts.items():
             if isinstance(value, list):
-                self.fresh.setdefault(name, [value])
+                self.new_points.setdefault(name, [value])
                 result[name] = max(value, self.facts.get(name, value), key=lambda point: int(point[0]))
         return result
 
     def _reading(self) -> Reading:
-        """Parse the latest response body, reusing the result if the body and requested height are the same."""
+        """Parse the latest response body, reusing the result if the body and height are the same."""
         cached = self._read
-        if cached and cached.body is self._body and cached.requested_height == self.asked:
+        if cached and cached.body is self._body and cached.requested_height == self.requested_height:
             return cached.reading
-        reading = self.question.observer.reading(self._body, self.asked, cached.reading if cached else None)
-        self._read = _ParsedResponse(self._body, self.asked, reading)
+        reading = self.definition.observer.reading(
+            self._body, self.requested_height, cached.reading if cached else None
+        )
+        self._read = _ParsedResponse(self._body, self.requested_height, reading)
         return reading
 
-    def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
+    def _set_status(self, is_responsive: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
         """Set whether the node responds (None if unknown), the error text, and the current facts."""
-        self.answers, self.why, self.facts = answers, why, facts or {}
+        self.is_responsive, self.why, self.facts = is_responsive, why, facts or {}
 
 
 def _height_as_int(height: Any) -> int | None:
@@ -269,16 +279,18 @@ def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) 
     return facts
 
 
-def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
+def initial_states(queries: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
     """Create the initial state of each query; ``round_s`` is the sampling interval."""
     states = []
-    for query in questions:
+    for query in queries:
         rounds_per_poll = max(1, round(query.every_s / round_s))
         # Facts expire after this many samples without a response: the tolerated polls, plus the timeout.
         max_missed_rounds = MAX_MISSED_POLLS * rounds_per_poll + math.ceil((query.timeout_s or 0.0) / round_s)
         states.append(
             QueryState(
-                query, max_missed_rounds, always_dated=query.every_s > round_s or query.timeout_s is not None
+                query,
+                max_missed_rounds,
+                always_predates_sample=query.every_s > round_s or query.timeout_s is not None,
             )
         )
     return states
@@ -292,13 +304,13 @@ def incomplete_reason(states: Sequence[QueryState]) -> str:
     Return an empty string if nothing failed. A query's ``why`` is its error text.
     """
     first = states[0]
-    if first.answers is not True or first.why:
+    if first.is_responsive is not True or first.why:
         return first.why
     for state in states[1:]:
         if (
             state.why
-            and not state.question.on_demand
-            and not all(map(is_peer_fact, state.question.observer.facts))
+            and not state.definition.on_demand
+            and not all(map(is_peer_fact, state.definition.observer.facts))
         ):
             return _query_error(state)
     return ""
@@ -306,20 +318,20 @@ def incomplete_reason(states: Sequence[QueryState]) -> str:
 
 def _query_error(query: QueryState) -> str:
     """Return a query's error, naming the query if it got no usable response."""
-    return query.why if query.answers else f"query {query.question.observer.name} failed: {query.why}"
+    return query.why if query.is_responsive else f"query {query.definition.observer.name} failed: {query.why}"
 
 
 def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict[str, str]:
     """Return, for each missing fact, the error of the query that provides it or one of its inputs."""
     errors: dict[str, str] = {}
     for query in by_precedence(queries):
-        query_settings = query.question.ask
+        query_settings = query.definition.spec
         for name in (
-            fact for fact in query.question.observer.facts if fact not in facts and not is_peer_fact(fact)
+            fact for fact in query.definition.observer.facts if fact not in facts and not is_peer_fact(fact)
         ):
             if query_settings.is_derived and (failed_inputs := inputs_of(query_settings.facts[name], errors)):
                 errors.setdefault(name, errors[failed_inputs[0]])
-            elif query.why and not query.question.on_demand:
+            elif query.why and not query.definition.on_demand:
                 errors.setdefault(name, _query_error(query))
     return errors
 
@@ -329,7 +341,9 @@ def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
 
     Direct queries come first, then queries by height, and derived facts last.
     """
-    return sorted(queries, key=lambda query: (query.question.ask.is_derived, query.question.is_by_height))
+    return sorted(
+        queries, key=lambda query: (query.definition.spec.is_derived, query.definition.is_by_height)
+    )
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
@@ -341,15 +355,15 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
     times: dict[str, float] = {}
     declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
     for state in by_precedence(states):
-        if state.question.ask.is_derived:
+        if state.definition.spec.is_derived:
             input_times = declared_times | times
             for name in state.facts:
-                inputs = inputs_of(state.question.ask.facts[name], input_times)
+                inputs = inputs_of(state.definition.spec.facts[name], input_times)
                 times.setdefault(name, min((input_times[fact] for fact in inputs), default=math.inf))
         else:
-            observed_at = state.sent if state.dated else math.inf
+            observed_at = state.sent if state.predates_sample else math.inf
             times = dict.fromkeys(state.facts, observed_at) | times
-            declared_times = dict.fromkeys(state.question.observer.facts, observed_at) | declared_times
+            declared_times = dict.fromkeys(state.definition.observer.facts, observed_at) | declared_times
     return {name: observed_at for name, observed_at in times.items() if observed_at < math.inf}
 
 
@@ -357,13 +371,13 @@ def _derive_facts(
     query: QueryState, facts: Mapping[str, Any], queries: Sequence[QueryState]
 ) -> dict[str, Any]:
     """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
-    failed = (other for other in queries if other.question.is_polled and other.failed)
-    unknown = {name for other in failed for name in other.question.observer.facts} - facts.keys()
-    derived = query.question.observer.reading(json.dumps(facts)).facts
+    failed = (other for other in queries if other.definition.is_polled and other.failed)
+    unknown = {name for other in failed for name in other.definition.observer.facts} - facts.keys()
+    derived = query.definition.observer.reading(json.dumps(facts)).facts
     return {
         name: value
         for name, value in derived.items()
-        if not inputs_of(query.question.ask.facts[name], unknown)
+        if not inputs_of(query.definition.spec.facts[name], unknown)
     }
 
 
@@ -371,7 +385,10 @@ def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_
     """Remove from a query by height the facts that a tip query provides, and blocks above the tip."""
     # An old block must not stand in for a tip whose own query failed.
     tip_facts = {
-        fact for other in states if not other.question.is_by_height for fact in other.question.observer.points
+        fact
+        for other in states
+        if not other.definition.is_by_height
+        for fact in other.definition.observer.points
     }
     state.facts = {name: value for name, value in state.facts.items() if name not in tip_facts}
     if state.facts and isinstance(tip_height, int):
@@ -390,9 +407,9 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """
     merged: dict[str, Any] = {}
     for state in by_precedence(states):
-        if state.question.is_by_height and state.facts:
+        if state.definition.is_by_height and state.facts:
             _drop_outranked_blocks(state, states, tip_height=merged.get("height"))
-        if state.question.ask.is_derived:
+        if state.definition.spec.is_derived:
             state.facts = _derive_facts(state, merged, states)
         for name, value in state.facts.items():
             merged.setdefault(name, value)
@@ -400,7 +417,7 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
         if state.why:
             missing_graph_facts = (
                 fact
-                for fact in state.question.observer.facts
+                for fact in state.definition.observer.facts
                 if fact.startswith(PREFIX) and fact not in merged
             )
             merged |= {ERROR_PREFIX + fact.removeprefix(PREFIX): state.why for fact in missing_graph_facts}

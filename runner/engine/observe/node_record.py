@@ -27,16 +27,16 @@ class NodeRecord:
 
     def __init__(self, name: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self._name, self.queries = name, queries
-        self._polled = [query for query in queries if query.question.is_polled]
+        self._polled = [query for query in queries if query.definition.is_polled]
         # Track a chain for each block fact that is queried by height, is ``finalized``, or is watched.
         chain_facts = {
             fact
             for query in self._polled
-            for fact in query.question.observer.points
-            if query.question.is_by_height or fact == "finalized" or fact in watched.facts
+            for fact in query.definition.observer.points
+            if query.definition.is_by_height or fact == "finalized" or fact in watched.facts
         }
         self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(chain_facts)}
-        self.logged = LoggedValues(queries) if any(query.question.ask.log for query in queries) else None
+        self.logged = LoggedValues(queries) if any(query.definition.spec.log for query in queries) else None
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
         """Fact → height → the hash last written in ``points``."""
@@ -73,9 +73,9 @@ class NodeRecord:
         elif polled and not (key or restarted_at is not None or any(changes)):
             return self._confirmed_entry(t)
         if polled:
-            if not polled[0].heard:
+            if not polled[0].has_completed:  # nothing is known yet
                 return {}
-            status = polled[0].answers, incomplete_reason(polled)
+            status = polled[0].is_responsive, incomplete_reason(polled)
         else:
             # Without polled queries, process liveness stands in for a response.
             if alive is None:
@@ -131,7 +131,7 @@ class NodeRecord:
     def _expire_logs(self, alive: bool | None, started_at: float | None) -> None:
         """Drop the facts that an earlier process logged, or all logged facts if the node is down."""
         for query in self.queries:
-            if query.question.ask.log is not None and (not alive or started_at):
+            if query.definition.spec.log is not None and (not alive or started_at):
                 query.forget(before=started_at or math.inf)
 
     def _changed_facts(self, facts: dict[str, Any], is_key_frame: bool) -> dict[str, Any]:
@@ -169,7 +169,7 @@ class NodeRecord:
         A fact that is as recent as the sample again maps to None. A key frame repeats unchanged times.
         """
         previous = self._observed
-        if not previous and not any(query.dated for query in self._polled):
+        if not previous and not any(query.predates_sample for query in self._polled):
             return {}
         times = self._observed = event_times(self.queries)
         changed = {
@@ -183,7 +183,7 @@ class NodeRecord:
         """Return, by fact, the [height, hash] pairs that are not journalled yet, and remember them."""
         new_points: dict[str, list[Any]] = {}
         for query in self._polled:
-            for fact, points in query.fresh.items():
+            for fact, points in query.new_points.items():
                 hashes = self.hashes.setdefault(fact, {})
                 if unreported := [point for point in points if hashes.get(point[0]) != point[1]]:
                     hashes.update(unreported)

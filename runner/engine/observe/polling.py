@@ -72,15 +72,15 @@ class Observation:
         """Query key → why its credentials are unavailable."""
         self._has_auth_failure = False
         self.patterns = {
-            PATTERN_PREFIX + query.ask.log: query.ask.log
+            PATTERN_PREFIX + query.spec.log: query.spec.log
             for query in all_queries
-            if query.ask.log is not None
+            if query.spec.log is not None
         }
         """The observers' log patterns by ID."""
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable and each unusable gRPC query."""
-        specs = [query.ask for queries in self._queries.values() for query in queries]
+        specs = [query.spec for queries in self._queries.values() for query in queries]
         step_problems = grpc_problems(step_queries(self._scenario), self._folder, "request")
         return list(
             dict.fromkeys([*missing_variables(specs), *grpc_problems(specs, self._folder), *step_problems])
@@ -153,7 +153,7 @@ class Observation:
                     entry = queries.fetch_entry(query, self._round_s, self._folder, node.address, substitute)
                 except CredentialUnavailable as error:
                     entry = queries.entry_without_credentials(query, self._round_s, node.address, substitute)
-                    entry |= queries.descriptor_fields(query.ask, self._folder)
+                    entry |= queries.descriptor_fields(query.spec, self._folder)
                     self._credential_errors[query.key] = str(error)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None

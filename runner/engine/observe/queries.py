@@ -43,8 +43,8 @@ class NodeQuery:
     node: str
     observer: Observer
     every_s: float = DEFAULT_EVERY_S
-    ask: Observe = DEVNET
-    about: str | None = None
+    spec: Observe = DEVNET
+    height_fact: str | None = None
     """The point fact that is queried by height; None for other queries."""
     hexadecimal: bool = False
     """Whether the height is sent in hexadecimal."""
@@ -58,12 +58,12 @@ class NodeQuery:
     @property
     def is_polled(self) -> bool:
         """Whether the query polls the node, rather than reading its log or deriving facts."""
-        return self.ask.log is None and not self.ask.is_derived
+        return self.spec.log is None and not self.spec.is_derived
 
     @property
     def is_by_height(self) -> bool:
         """Whether the query requests the block at a given height."""
-        return self.about is not None
+        return self.height_fact is not None
 
     @property
     def parameters(self) -> list[str]:
@@ -146,7 +146,10 @@ def _group_queries(
             if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
                 queries.append(
                     replace(
-                        queries[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True
+                        queries[-1],
+                        observer=replace(lookup, port=observer.port),
+                        height_fact=fact,
+                        on_demand=True,
                     )
                 )
     return _with_reread_queries(queries, watched)
@@ -158,7 +161,7 @@ def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> lis
     polled = [query for query in queries if query.is_by_height and not query.on_demand]
     copies = [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
     # To measure reorg depths, one query by height is copied so that several heights are read at once.
-    traced = [query for query in polled if query.observer.points & watched.reorgs and not query.ask.command]
+    traced = [query for query in polled if query.observer.points & watched.reorgs and not query.spec.command]
     if traced:
         copies += [replace(traced[0], on_demand=True, batched=True)] * BATCH_SIZE
     return queries + copies
@@ -172,53 +175,54 @@ def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
     return next((fact for fact in spec.facts if fact in observer.points), None), HEX in request
 
 
-def sampling_interval_s(asked: Queries) -> float:
+def sampling_interval_s(queries: Queries) -> float:
     """Return the sampling interval in seconds: the shortest interval of any query."""
     return min(
-        (query.every_s for node_queries in asked.values() for query in node_queries), default=DEFAULT_EVERY_S
+        (query.every_s for node_queries in queries.values() for query in node_queries),
+        default=DEFAULT_EVERY_S,
     )
 
 
 def fetch_entry(
-    question: NodeQuery, round_s: float, folder: Path, address: str, put: Substitute
+    query: NodeQuery, round_s: float, folder: Path, address: str, substitute: Substitute
 ) -> dict[str, Any]:
     """Build a ``fetch`` entry for an ``observe`` request with the sampling interval ``round_s``.
 
-    ``put`` substitutes the node's variables. Raises ``credentials.CredentialUnavailable``.
+    ``substitute`` fills in the node's variables. Raises ``credentials.CredentialUnavailable``.
     """
-    spec, entry = question.ask, entry_without_credentials(question, round_s, address, put)
+    spec, entry = query.spec, entry_without_credentials(query, round_s, address, substitute)
     if spec.command:
-        env = {name: resolve_credential(value, folder, put) for name, value in spec.env.items()}
+        env = {name: resolve_credential(value, folder, substitute) for name, value in spec.env.items()}
         return {**entry, "env": env, "cwd": str(folder)}
-    return entry | descriptor_fields(spec, folder) | credential_fields(spec, folder, put)
+    return entry | descriptor_fields(spec, folder) | credential_fields(spec, folder, substitute)
 
 
-def descriptor_fields(ask: Observe, folder: Path) -> dict[str, str]:
+def descriptor_fields(spec: Observe, folder: Path) -> dict[str, str]:
     """Return the field that names a gRPC query's descriptor set, if it has one."""
-    return {"descriptors": str(folder / ask.descriptors)} if ask.grpc and ask.descriptors else {}
+    return {"descriptors": str(folder / spec.descriptors)} if spec.grpc and spec.descriptors else {}
 
 
 def entry_without_credentials(
-    question: NodeQuery, round_s: float, address: str, put: Substitute
+    query: NodeQuery, round_s: float, address: str, substitute: Substitute
 ) -> dict[str, Any]:
     """Build a query definition for the monitor process, without credentials.
 
-    ``round_s`` is the sampling interval, and ``put`` substitutes the node's variables.
+    ``round_s`` is the sampling interval, and ``substitute`` fills in the node's variables.
     """
-    spec, observer = question.ask, question.observer
-    entry = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
+    spec, observer = query.spec, query.observer
+    entry = {"key": query.key, "node": query.node, **map_strings(observer.request, substitute)}
     if spec.command:
         entry["timeout"] = COMMAND_TIMEOUT_S
     else:
-        entry |= {"port": observer.port, "path": put(observer.path)}
+        entry |= {"port": observer.port, "path": substitute(observer.path)}
         if spec.at_address and address:
             entry["host"] = address
         if spec.tls is not None:
             entry["tls"] = {"verify": spec.tls.verify}  # never plain text, even while a file is missing
-    if question.timeout_s is not None:
-        entry["timeout"] = question.timeout_s
-    if question.every_s > round_s:
-        entry["every"] = question.every_s
+    if query.timeout_s is not None:
+        entry["timeout"] = query.timeout_s
+    if query.every_s > round_s:
+        entry["every"] = query.every_s
     return entry
 
 
@@ -243,25 +247,27 @@ def map_strings(value: Any, put: Callable[[str], Any]) -> Any:
     return [map_strings(item, put) for item in value] if isinstance(value, list | tuple) else value
 
 
-def observer_of(ask: Observe, group: Group) -> Observer:
-    """Create the observer that sends the query ``ask`` to a group's nodes and parses the response."""
-    port = _port(ask, group)
-    if ask.use is not None:
-        program = catalogue()[ask.use]
+def observer_of(spec: Observe, group: Group) -> Observer:
+    """Create the observer that sends the query ``spec`` to a group's nodes and parses the response."""
+    port = _port(spec, group)
+    if spec.use is not None:
+        program = catalogue()[spec.use]
         return replace(program, port=port or program.port)
-    if ask.log is not None:
-        return logs.log(ask.log)
-    if ask.is_derived:
-        return derived_observer(ask.facts)
-    if ask.command:
-        return commands.command(ask.command[0], ask.facts, {"command": ask.command})
-    if ask.prometheus is not None:
-        return prometheus(ask.prometheus, port or 80, ask.facts)
-    if ask.grpc is not None:
-        return grpc_method(ask.grpc, ask.params, ask.messages, port or 80, ask.facts)
-    if ask.rpc is not None:
-        return http_json.rpc(ask.rpc, ask.params, port or 80, ask.facts, path=ask.http or "/")
-    return http_json.http(ask.http or "/", port or 80, ask.facts, {"post": ask.sent[0]} if ask.sent else {})
+    if spec.log is not None:
+        return logs.log(spec.log)
+    if spec.is_derived:
+        return derived_observer(spec.facts)
+    if spec.command:
+        return commands.command(spec.command[0], spec.facts, {"command": spec.command})
+    if spec.prometheus is not None:
+        return prometheus(spec.prometheus, port or 80, spec.facts)
+    if spec.grpc is not None:
+        return grpc_method(spec.grpc, spec.params, spec.messages, port or 80, spec.facts)
+    if spec.rpc is not None:
+        return http_json.rpc(spec.rpc, spec.params, port or 80, spec.facts, path=spec.http or "/")
+    return http_json.http(
+        spec.http or "/", port or 80, spec.facts, {"post": spec.sent[0]} if spec.sent else {}
+    )
 
 
 def _port(spec: Observe, group: Group) -> int | None:

@@ -34,14 +34,15 @@ class Sampler:
     def __init__(
         self,
         names: tuple[str, ...],
-        asked: Queries,
+        queries: Queries,
         watched: WatchedFacts = UNWATCHED,
         udp: UdpEdges | None = None,
     ) -> None:
         self._udp = udp or UdpEdges(names, None)
-        interval_s = sampling_interval_s(asked)
+        interval_s = sampling_interval_s(queries)
         self.records = {
-            name: NodeRecord(name, initial_states(asked.get(name, ()), interval_s), watched) for name in names
+            name: NodeRecord(name, initial_states(queries.get(name, ()), interval_s), watched)
+            for name in names
         }
         self._unchained: defaultdict[str, UnchainedHashes] = defaultdict(UnchainedHashes)
         self._graph: dict[str, Edges] | None = None
@@ -74,7 +75,7 @@ class Sampler:
         is_key_frame = t - self._key_at >= KEY_FRAME_S
         if is_key_frame:
             self._key_at = t
-        start_times = self._update_processes(sample, t)
+        start_times = self._note_replaced_processes(sample, t)
         nodes = {}
         for name, record in self.records.items():
             entry = record.entry(sample, t, wall_of, runs.get(name), key=is_key_frame)
@@ -101,7 +102,7 @@ class Sampler:
         """Pass a log line to the node's queries that use this pattern. ``skipped``: lines were dropped."""
         record = self.records[node]
         for query in record.queries:
-            if query.question.ask.log == pattern and record.logged:
+            if query.definition.spec.log == pattern and record.logged:
                 record.logged.add(query, query.add_log_line(line, t, wall_of), skipped=skipped)
 
     def _add_logged_values(self, sample: SampleEvent) -> None:
@@ -122,9 +123,9 @@ class Sampler:
         """
         for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
             for query in self.records[name].queries:
-                for fact, points in query.fresh.items():
+                for fact, points in query.new_points.items():
                     # Without a requested height, the response lists the recent blocks.
-                    is_block_list = len(points) > 1 and query.asked is None
+                    is_block_list = len(points) > 1 and query.requested_height is None
                     if is_block_list and (differences := self._unchained[fact].check(points)):
                         sample.setdefault("unchained", {}).setdefault(fact, []).extend(differences)
 
@@ -133,7 +134,7 @@ class Sampler:
         if node in self.records and t > self._restarts.get(node, -math.inf) + SAME_START_S:
             self.records[node].restarted_at = self._restarts[node] = t
 
-    def _update_processes(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
+    def _note_replaced_processes(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
         """Note the nodes whose process start time (``born``) has moved; return the reported start times."""
         previous_starts = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)

@@ -59,7 +59,7 @@ class ObserverProbe:
         """Return the height ``blocks_back`` below the node's tip; without a tip, count up from 1."""
         facts = self._sampled.get(query.node, {})
         # The sampled value of the query's fact is the tip: [height, hash].
-        block = facts.get(query.about or "")
+        block = facts.get(query.height_fact or "")
         tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
         return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
 
@@ -92,14 +92,14 @@ class ObserverProbe:
         facts = facts_at(reading, query.node, reply["at"], self._client.live.driver.link.wall)
         if reading.error:
             return replace(exchange, facts=facts, error=reading.why)
-        required = ((name, path) for name, path in query.ask.facts.items() if not is_optional(path))
+        required = ((name, path) for name, path in query.spec.facts.items() if not is_optional(path))
         absent = {name: path for name, path in required if name not in facts}
         if not absent:
             return replace(exchange, facts=facts)
-        if query.ask.prometheus is not None:
+        if query.spec.prometheus is not None:
             return replace(exchange, facts=facts, missing=self._missing_series(absent, request, reading))
         document = parse_output(reply["body"])
-        document = document.get("result") if query.ask.rpc else document
+        document = document.get("result") if query.spec.rpc else document
         hints = {name: explain_missing(document, name, path, height) for name, path in absent.items()}
         missing = {
             name: MissingFact(reason or reading.why, suggestion)
@@ -141,11 +141,11 @@ class ObserverProbe:
 
         Such a query sends no request, so its result is taken from the run's latest sample.
         """
-        sampled_facts, log = self._sampled.get(query.node, {}), query.ask.log
+        sampled_facts, log = self._sampled.get(query.node, {}), query.spec.log
         missing = {
             name: MissingFact("no log line has matched" if log else f"'{path}' has no value")
-            for name, path in query.ask.facts.items()
+            for name, path in query.spec.facts.items()
             if name not in sampled_facts
         }
-        facts = {name: sampled_facts[name] for name in query.ask.facts if name in sampled_facts}
+        facts = {name: sampled_facts[name] for name in query.spec.facts if name in sampled_facts}
         return Exchange(query.node, _ROLE, f"log {log}" if log else "derived", facts=facts, missing=missing)

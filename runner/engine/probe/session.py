@@ -110,7 +110,7 @@ def _probe_live(
             result.problems += error.problems if isinstance(error, PreflightError) else [str(error)]
         except (NetworkError, LinkError) as error:
             result.problems.append(str(error))
-            result.logs = None if stop.asked else directory.logs
+            result.logs = None if stop.is_requested else directory.logs
         if leftovers := live.tear_down():
             result.exit_code, result.logs = exit_codes.NOT_HEALED, directory.logs
             result.problems += leftovers

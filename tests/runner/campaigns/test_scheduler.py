@@ -226,8 +226,8 @@ import pathlib, signal, sys, time
 from runner.engine.stop_signals import Stop
 with Stop() as stop:
     pathlib.Path(sys.argv[1]).write_text("up")
-    while not stop.asked: time.sleep(0.01)
-pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.asked}")
+    while not stop.request_count: time.sleep(0.01)
+pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.request_count}")
 """
 
 

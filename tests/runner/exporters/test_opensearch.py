@@ -54,9 +54,9 @@ def test_delivery_retries_during_a_full_disk_block_without_duplicates(server):
     assert finish_all([delivery(server, "full", EVENTS[:1])], 300) == []
     server.ask("PUT", "/full/_settings", {"index.blocks.read_only_allow_delete": True})
     waits = delivery(server, "full")
-    while not waits.away:
+    while not waits.unavailable_reason:
         PAUSE.wait(0.1)
-    assert waits.away.startswith("429 cluster_block_exception")
+    assert waits.unavailable_reason.startswith("429 cluster_block_exception")
     server.ask("PUT", "/full/_settings", {"index.blocks.read_only_allow_delete": None})
     assert finish_all([waits], 60) == []
     assert len(server.found("full")) == 1 + len(ACTIONS)

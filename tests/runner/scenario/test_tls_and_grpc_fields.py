@@ -15,7 +15,7 @@ from runner.scenario.observe import read_observe
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Report
 
-QUERY = NodeQuery("n1", "n1", grpc_method("a.B/C", {}, None, 1, {"x": "x"}), ask=Observe(tls=TlsFields()))
+QUERY = NodeQuery("n1", "n1", grpc_method("a.B/C", {}, None, 1, {"x": "x"}), spec=Observe(tls=TlsFields()))
 
 
 @pytest.mark.parametrize(
@@ -62,6 +62,6 @@ def test_source_file_given_as_a_descriptor_set_is_rejected_with_the_fix():
     ("outcome", "responds"), [("relay late", None), ("gRPC query: x", None), ("timeout", False)]
 )
 def test_only_failures_of_the_node_itself_mark_it_as_unresponsive(outcome, responds):
-    state = QueryState(QUERY, patience=2)
+    state = QueryState(QUERY, max_missed_samples=2)
     state.update({"answers": {"n1": outcome}}, 0.0, lambda node, at: at)
-    assert state.answers is responds
+    assert state.is_responsive is responds
