@@ -86,7 +86,8 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
     elif deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
     count = f" {len(later) + 1} times, first" if later else ""
-    cause = ": ".join(filter(None, ("" if code is None else f"exit code {code}", first["text"])))
+    exit_code = "" if code is None else f"exit code {code}"
+    cause = ": ".join(filter(None, (exit_code, first["text"])))
     text = f"{_subject(first)} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
     at_s = first["t"] - (zero or 0.0)
     may_retry = bool(events[-1].get("may_retry"))
@@ -106,7 +107,8 @@ def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None
     if not excuse and deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
     text = f"{_subject(event)} was still running {_when(event['t'], zero)} ({event['text']})"
-    at_s, may_retry = event["t"] - (zero or 0.0), bool(event.get("may_retry"))
+    at_s = event["t"] - (zero or 0.0)
+    may_retry = bool(event.get("may_retry"))
     return ContainerFailure(
         "unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse, may_retry
     )

@@ -29,7 +29,8 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     if forbidden := _forbidden_event(track, samples):
         return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
     # The last sample may lie beyond the window's end, if an undecided recovery was followed further.
-    span = frame.opens, max([window.end, *(sample.t for sample in samples[-1:])])
+    watched_until = max(window.end, samples[-1].t) if samples else window.end
+    span = frame.opens, watched_until
     counted_samples = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
     hold = follow(frame.new_hold(), counted_samples)
     # The recovery lasted. It holds unless a gap or a later fault could have hidden a failure.
@@ -47,7 +48,17 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
         best_case.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted_samples))
     ):
         return _relapsed(window, samples, hold.relapse) if hold.relapse else _missed(window, samples)
-    # Neither a recovery nor a violation is certain. The remaining cases explain why the result is unknown.
+    return _undecided_recovery(window, hold, samples, counted_samples)
+
+
+def _undecided_recovery(
+    window: Window, hold: Hold, samples: Sequence[SampleResult], counted_samples: Sequence[SampleResult]
+) -> Resolution:
+    """Return the unknown result, with its reason, where neither a recovery nor a violation is certain.
+
+    ``counted_samples`` are the ``samples`` without the excused gaps.
+    """
+    frame = window.frame
     if frame.cut_short:
         incomplete = window.incomplete()
         return incomplete._replace(
@@ -209,12 +220,12 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
         if failure_polled_at is not None and sample.answer is Answer.HELD:
             earliest_recovery = max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed))
             assumed.append(SampleResult(earliest_recovery, sample.finding))
-        # Assume that the condition was met throughout a long gap, or from the start of a brief gap that ends
-        # with a pass.
-        elif is_long_gap or (had_gap and sample.answer is Answer.HELD):
-            times = (previous.t + EPSILON * 2, sample.t) if is_long_gap else (previous.t + frame.sample_s,)
-            filler = _ASSUMED if is_long_gap else sample.finding
-            assumed += [SampleResult(t, filler) for t in times]
+        # Assume that the condition was met throughout a long gap.
+        elif is_long_gap:
+            assumed += [SampleResult(t, _ASSUMED) for t in (previous.t + EPSILON * 2, sample.t)]
+        # Assume that the condition was met from the start of a brief gap that ends with a pass.
+        elif had_gap and sample.answer is Answer.HELD:
+            assumed.append(SampleResult(previous.t + frame.sample_s, sample.finding))
         # Assume that an earlier pass lasted until just before this failure.
         elif had_gap and previous.answer is Answer.HELD and previous.t > frame.opens:
             assumed.append(SampleResult(sample.t - frame.sample_s, previous.finding))
@@ -253,7 +264,8 @@ def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold)
 
     ``frame.disturbed`` is the time from which another fault excuses a relapse.
     """
-    frame, start = window.frame, hold.start or 0.0
+    frame = window.frame
+    start = hold.start or 0.0
     caveats: tuple[str, ...] = ()
     if hold.relapse:
         caveats += (f"the condition was first met {_when(frame, hold.relapse.met_at)}, but did not last",)

@@ -53,7 +53,12 @@ def _delays(
     index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> Iterator[tuple[str, str]]:
     """Yield a description and a remedy for each start of a fault occurrence that was too late."""
-    # The step itself was postponed: it could only be scheduled after its due time.
+    yield from _postponements(index, occurrence)
+    yield from _late_injections(index, occurrence, intervals)
+
+
+def _postponements(index: JournalIndex, occurrence: Occurrence) -> Iterator[tuple[str, str]]:
+    """Yield a description and a remedy if the step could only be scheduled well after its due time."""
     for event in index.effects:
         if event["event"] == "postponed" and event["step"] == occurrence.step:
             late_s = occurrence.start - event["due"]
@@ -68,8 +73,16 @@ def _delays(
                     )
                 else:
                     yield reason, CHECK_LOAD
-    # The agents applied the fault late. The allowed delay is a fraction of the interval's length, between
-    # ``LATE_MIN_S`` and ``SHIFT_S``. An instantaneous fault gets the maximum.
+
+
+def _late_injections(
+    index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
+) -> Iterator[tuple[str, str]]:
+    """Yield a description and a remedy for each interval in which the agents applied the fault late.
+
+    The allowed delay is a fraction of the interval's length, between ``LATE_MIN_S`` and ``SHIFT_S``. An
+    instantaneous fault gets the maximum.
+    """
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
@@ -139,9 +152,8 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
         limits = index.line.state((interval.start + end) / 2).get("limits", {})
-        for node in (
-            target for target in occurrence.targets if interval.units is None or target in interval.units
-        ):
+        nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
+        for node in nodes:
             resources = limits.get(node, {}).keys()
             if "memory" not in resources or (
                 len(resources) > 1 and _owns_other_limit(index, occurrence, node)
@@ -166,7 +178,9 @@ def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) ->
     That is so unless this fault sets only ``memory`` and another fault limits the node's resources at the
     same time.
     """
-    return occurrence.drawn_fields != {"memory"} or not any(
+    if occurrence.drawn_fields != {"memory"}:
+        return True
+    return not any(
         other.name != occurrence.name
         and "starved" in other.claims
         and node in other.targets

@@ -41,7 +41,9 @@ class Proof:
     def effective_at(self) -> float | None:
         """The time at which the fault was first fully active; the injection time if not measured."""
         times = [interval.effective for interval in self.intervals if interval.effective is not None]
-        return times[0] if times else (self.intervals[0].commanded if self.intervals else None)
+        if times:
+            return times[0]
+        return self.intervals[0].commanded if self.intervals else None
 
     @property
     def is_proved(self) -> bool:
@@ -119,15 +121,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     wipes = wipe_evidence(index, occurrence)
     # Evidence of whether the fault stayed in place: its removal by others, escaped nodes and disk wipes.
     lapses = (*_lapses(index, occurrence, intervals), *escape_evidence(index, occurrence, intervals), *wipes)
-    evidence = (
-        tuple(
-            item
-            for verified_interval in verified
-            for _, result in verified_interval.measured
-            for item in result.evidence
-        )
-        + lapses
-    )
+    evidence = _claim_evidence(verified) + lapses
     effective, reason = _overall(occurrence, verified, lapses)
     if effective is not True:
         reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
@@ -141,7 +135,9 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     remedy = ""
     if effective and (missing := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = missing
-        effective, reason, evidence = None, missing_evidence.seen, (*evidence, missing_evidence)
+        effective = None
+        reason = missing_evidence.seen
+        evidence = (*evidence, missing_evidence)
     # The heal is unverified if any node was lost, even one that is not a target.
     if healed and (lost := _lost_nodes(index, occurrence)):
         healed = None
@@ -157,10 +153,8 @@ def _until_lost(
     Verification ends when the first target becomes unobservable. The result is confirmed or unknown, never
     disproved.
     """
-    lost_at, reason = (
-        min(index.unobservable_since[node] for node in occurrence.targets),
-        _unreachable_reason(index, occurrence, float("inf")),
-    )
+    lost_at = min(index.unobservable_since[node] for node in occurrence.targets)
+    reason = _unreachable_reason(index, occurrence, float("inf"))
     observed = [
         replace(interval, end=lost_at if interval.end is None else min(interval.end, lost_at))
         for interval in intervals
@@ -169,27 +163,16 @@ def _until_lost(
     verified = tuple(
         replace(_verify_interval(index, occurrence, interval), healed=None) for interval in observed
     )
-    effective = (
-        _overall(occurrence, verified, ())[0]
-        if verified and not missing_effect(index, occurrence, observed)
-        else None
-    )
-    return Proof(
-        occurrence,
-        verified if effective else (),
-        effective or None,
-        None,
-        reason,
-        ended_by,
-        tuple(
-            item
-            for verified_interval in verified
-            for _, result in verified_interval.measured
-            for item in result.evidence
-        )
-        if effective
-        else (),
-    )
+    if verified and not missing_effect(index, occurrence, observed):
+        effective, _ = _overall(occurrence, verified, ())
+        if effective:
+            return Proof(occurrence, verified, True, None, reason, ended_by, _claim_evidence(verified))
+    return Proof(occurrence, (), None, None, reason, ended_by, ())
+
+
+def _claim_evidence(verified: tuple[VerifiedInterval, ...]) -> tuple[records.Evidence, ...]:
+    """Return the evidence for every claim in these intervals."""
+    return tuple(item for interval in verified for _, result in interval.measured for item in result.evidence)
 
 
 def _lost_nodes(index: JournalIndex, occurrence: Occurrence) -> list[str]:
@@ -234,7 +217,9 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     effect_times = [result.effective_at for _, result in measured if result.effective_at is not None]
     heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
     all_effective = measured and all(result.effective is True for _, result in measured)
+    all_healed = all(result.healed is True for _, result in measured)
     effective_at = max(effect_times) if all_effective and effect_times else None
+    healed_at = max(heal_times) if all_healed and heal_times else None
     # The times without the fault's effect: each escape of a node, and the delay until it took effect.
     leak_durations_s = [until - since for _, since, until in escaped(index, occurrence, interval)]
     if effective_at is not None:
@@ -244,7 +229,7 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
         change.done if change else None,
         effective_at,
         interval.end,
-        max(heal_times) if heal_times and all(result.healed is True for _, result in measured) else None,
+        healed_at,
         max(leak_durations_s, default=None),
         measured,
     )
@@ -312,29 +297,15 @@ def _healed(
 ) -> tuple[bool | None, str]:
     """Return whether the fault was healed, and the reason if the heal failed or is unverified."""
     leftovers = index.left_behind
-    results = [result.healed for interval in verified for _, result in interval.measured]
-    if False in results:
-        reason = next(
-            result.why_left
-            for interval in verified
-            for _, result in interval.measured
-            if result.healed is False
-        )
-        return False, reason
+    results = [result for interval in verified for _, result in interval.measured]
+    if failed := [result for result in results if result.healed is False]:
+        return False, failed[0].why_left
     # Objects that the final heal could not undo count against a temporary fault whose heal is unverified.
     if leftovers and not occurrence.permanent and any(interval.healed is None for interval in verified):
         return False, "; ".join(map(str, leftovers))
-    if results and all(healed is True for healed in results):
+    if results and all(result.healed is True for result in results):
         return True, ""
-    reason = next(
-        (
-            result.why_left
-            for interval in verified
-            for _, result in interval.measured
-            if result.healed is None and result.why_left
-        ),
-        "",
-    )
+    reason = next((result.why_left for result in results if result.healed is None and result.why_left), "")
     # A fault that lasts to the end of the run has no heal to verify, so it needs no reason.
     return None, "" if occurrence.stays else (reason or "the fault's removal was not measured")
 

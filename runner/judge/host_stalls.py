@@ -237,7 +237,10 @@ class StallReview:
     def __init__(
         self, stalls: HostStalls, index: JournalIndex, memory: FactHistory, units: Mapping[str, float]
     ) -> None:
-        self._stalls, self._index, self._memory, self._units = stalls, index, memory, units
+        self._stalls = stalls
+        self._index = index
+        self._memory = memory
+        self._units = units
 
     def review(self, resolution: Resolution, window: Window, extended: Window | None) -> Resolution:
         """Return a window's result (``resolution``), or unknown if host stalls can explain it.
@@ -321,7 +324,8 @@ class StallReview:
 
     def _explained_failures(self, window: Window, track: Track) -> list[SampleResult]:
         """Return the failures of a condition that the run's stalls explain."""
-        failures, predicate = self._liveness_failures(window, track), _predicate(track.that)
+        failures = self._liveness_failures(window, track)
+        predicate = _predicate(track.that)
         if not failures:
             return []
         # Conditions on changes, totals and standstills are explained as a whole. For the others, each
@@ -335,7 +339,8 @@ class StallReview:
         disruptions = _merged(
             [*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)]
         )
-        failure_times, explained = {sample.t for sample in failures}, []
+        failure_times = {sample.t for sample in failures}
+        explained: list[SampleResult] = []
         decided = [sample for sample in track.marks if sample.answer is not Answer.UNKNOWN]
         for episode in runs(decided, lambda sample: sample.t in failure_times):
             if self._explains_episode(window, predicate, episode, disruptions):
@@ -364,7 +369,7 @@ class StallReview:
         allowed_s = min(RESOLUTION_S, excused_s) if window.phase == "after" else frame.tolerate_s
         if excused_s > EPSILON and undisrupted_s <= allowed_s + EPSILON:
             return True
-        if not (predicate and predicate.required_rise()) or window.phase == "after":
+        if not predicate or not predicate.required_rise() or window.phase == "after":
             return False
         # A progress check notices a block gap only after ``INTERVALS`` block intervals, so a stall that ended
         # shortly before the failure can explain it too. Add such stalls to the tolerance.

@@ -23,16 +23,7 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     samples = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
     untolerated = _untolerated(window, samples)
     if violations := [sample for sample in untolerated if sample.answer is Answer.VIOLATED]:
-        worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
-        sample_count = sum(not sample.finding.neutral for sample in track.marks)
-        text = _timed_reason(window, violations[0]) + (
-            f" (in {len(violations)} of {sample_count} samples)" if len(violations) > 1 else ""
-        )
-        if frame.tolerate_s:
-            text += f", for longer than the tolerated {frame.tolerate_s:g} s"
-        return Resolution(
-            Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_failure_time(violations[0])
-        )
+        return _violation(window, track, violations)
     if frame.cut_short:
         return window.incomplete()
     if untolerated:
@@ -158,6 +149,19 @@ def _as_open_ended_gap(first: SampleResult, remedy: str) -> SampleResult:
     return SampleResult(first.t, first.finding._replace(answer=Answer.UNKNOWN, reason=reason, remedy=remedy))
 
 
+def _violation(window: Window, track: Track, violations: list[SampleResult]) -> Resolution:
+    """Describe the untolerated failures by the first one's time and reason, and the largest distance."""
+    first = violations[0]
+    worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
+    text = _timed_reason(window, first)
+    if len(violations) > 1:
+        sample_count = sum(not sample.finding.neutral for sample in track.marks)
+        text += f" (in {len(violations)} of {sample_count} samples)"
+    if window.frame.tolerate_s:
+        text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
+    return Resolution(Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_failure_time(first))
+
+
 def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     """Resolve a condition on the window's whole history, which its last evaluation decides.
 
@@ -171,11 +175,14 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
-    if last.answer is Answer.VIOLATED and track.awaits_witness and not frame.ran_to_plan:
-        return unknown(f"the run ended early: {last.reason}", "repeat the run and let it finish")
-    if last.answer is Answer.VIOLATED and not (frame.cut_short and track.awaits_witness):
-        if track.awaits_witness and (unobserved := window.unobserved_end()):
+    if last.answer is Answer.VIOLATED and track.awaits_witness:
+        if not frame.ran_to_plan:
+            return unknown(f"the run ended early: {last.reason}", "repeat the run and let it finish")
+        if frame.cut_short:
+            return window.incomplete()
+        if unobserved := window.unobserved_end():
             return unobserved
+    if last.answer is Answer.VIOLATED:
         first = SampleResult(track.first_violated or frame.closes, last)
         resolution = Resolution(Answer.VIOLATED, _timed_reason(window, first), None, last.distance, last.unit)
         return resolution._replace(caveats=last.caveats, failed_at=_failure_time(first))

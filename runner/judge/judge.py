@@ -106,12 +106,11 @@ def judge(
             scenario,
             expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
         )
-    history = History(index, required_facts(scenario), groups=declarations(scenario.network))
-    history.memory.random_facts = random_facts(scenario)
+    history = _new_history(scenario, index)
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(index, unreported_s)
     # Replay the journal once, and a second time if the first replay showed the block intervals too late.
-    for _ in range(2):
+    for is_second_replay in (False, True):
         cases = [
             case
             for expectation in scenario.expect
@@ -120,25 +119,20 @@ def judge(
         cases = cases if stages else [replace(case, stages={}) for case in cases]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         stop_conditions = list(conditions(scenario, index))
-        # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         peers = PeerComparisons(history)
+        # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         _replay(islice(journal, event_count), history, peers, cases, stop_conditions, units)
         # If the steady state was too short to show the block gaps, judge again with those of the whole run.
         late_intervals = history.learned_late(facts_needing_interval(scenario))
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
-        if (
-            history.memory.late_intervals
-            or history.memory.possible_gaps_s
-            or not (late_intervals or possible_gaps_s)
-        ):
+        if is_second_replay or not (late_intervals or possible_gaps_s):
             break
-        history = History(index, required_facts(scenario), groups=declarations(scenario.network))
-        history.memory.random_facts = random_facts(scenario)
-        # These are set only for the second replay, so they also end the loop above.
-        history.memory.late_intervals, history.memory.possible_gaps_s = late_intervals, possible_gaps_s
+        history = _new_history(scenario, index)
+        history.memory.late_intervals = late_intervals
+        history.memory.possible_gaps_s = possible_gaps_s
     review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
-    injected = [proof for proof in proofs.values() if not index.header.get("undisturbed")]
+    injected = [] if index.header.get("undisturbed") else list(proofs.values())
     faults = tuple(proof.verdict(index.start) for proof in injected)
     unknown_conditions = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
@@ -168,6 +162,13 @@ def judge(
         incidents=(*incidents(index, history), *excused_incidents(containers)),
         containers=containers,
     )
+
+
+def _new_history(scenario: Scenario, index: JournalIndex) -> History:
+    """Return an empty history for one replay of the journal."""
+    history = History(index, required_facts(scenario), groups=declarations(scenario.network))
+    history.memory.random_facts = random_facts(scenario)
+    return history
 
 
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
@@ -209,28 +210,29 @@ def _cases(
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
     def ramp_window(frame: Frame) -> Window | None:
-        """Return a window over the whole of a staggered fault, for the conditions that can cover all of it.
+        """Return a window for the conditions that also apply during a staggered fault's onset and heal.
 
-        A list of conditions skips the fault's gradual onset and heal (its ramps) if any one of them must.
-        Only a frame that skips the ramps has caveats. Return None if no condition covers them.
+        The expectation's own ``frame`` skips these ramps as soon as one of its conditions must, and then has
+        caveats. Return None if it skips nothing, or if every condition must skip them.
         """
-        parts_with_frames = [
-            (part, part_frame)
-            for part in conjuncts(expectation.that)
-            for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling)
-            if part_frame.occurrence == frame.occurrence and not part_frame.caveats
-        ]
-        parts = All(tuple(part for part, _ in parts_with_frames))
-        return (
-            Window(replace(expectation, that=parts), parts_with_frames[0][1]) if parts_with_frames else None
-        )
+        if not frame.caveats:
+            return None
+        parts, whole_frames = [], []
+        for part in conjuncts(expectation.that):
+            for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling):
+                if part_frame.occurrence == frame.occurrence and not part_frame.caveats:
+                    parts.append(part)
+                    whole_frames.append(part_frame)
+        if not parts:
+            return None
+        return Window(replace(expectation, that=All(tuple(parts))), whole_frames[0])
 
     cases = []
     for frame in frames:
         window = Window(expectation, frame)
         name = f"{expectation.name} ({frame.occurrence})" if len(frames) > 1 else expectation.name
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
-        cases.append(Case(window, name, stages, ramps=ramp_window(frame) if frame.caveats else None))
+        cases.append(Case(window, name, stages, ramps=ramp_window(frame)))
     return cases
 
 
@@ -371,6 +373,9 @@ def _verdict(
     # The reported end of an ``after`` window is its deadline.
     end = frame.limit if window.phase == "after" else frame.closes
     recovered_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
+    since_planned_s = None
+    if recovery_s is not None and frame.occurrence:
+        since_planned_s = recovery.since_planned_s(result.start, frame, index)
     return ExpectationVerdict(
         case.name,
         expectation.phase,
@@ -383,9 +388,7 @@ def _verdict(
         nodes,
         frame.occurrence,
         stages,
-        recovery.since_planned_s(result.start, frame, index)
-        if recovery_s is not None and frame.occurrence
-        else None,
+        since_planned_s,
         tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
         result.caveats,
         result.remedy if result.answer is Answer.UNKNOWN else "",

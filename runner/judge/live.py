@@ -145,7 +145,8 @@ class LiveJudge:
 
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
-        now, zero = self.history.snapshot, self.history.zero or 0.0
+        now = self.history.snapshot
+        zero = self.history.zero or 0.0
         problem = f"cannot select targets: the graph '{name}' is unknown"
         if now is None:
             raise ChoiceError(f"{problem}: nothing was observed yet")
@@ -177,17 +178,8 @@ class LiveJudge:
         if self.history.snapshot is None:
             return SteadyStatus(False, reason="nothing was observed yet")
         expectations = [expectation for expectation in self._scenario.expect if expectation.phase == "before"]
-        # Without ``before`` expectations, it is enough that all nodes respond.
         if not expectations:
-            status = self._all_respond()
-            is_overdue = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
-            if is_overdue and not status.reached:
-                return replace(
-                    status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
-                )
-            if not status.reached:
-                return status
-            return self._await_intervals(now, BEFORE_WITHIN_S) or status
+            return self._steady_by_responses(now)
         pending_reasons = []
         for expectation in expectations:
             streak = self._before[expectation.name]
@@ -212,6 +204,17 @@ class LiveJudge:
         allowance_s = max(within_and_hold(expectation, self._units)[0] for expectation in expectations)
         return self._await_intervals(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
 
+    def _steady_by_responses(self, now: float) -> SteadyStatus:
+        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
+        status = self._all_respond()
+        if status.reached:
+            return self._await_intervals(now, BEFORE_WITHIN_S) or status
+        if now > (self.history.first_sample or now) + BEFORE_WITHIN_S:
+            return replace(
+                status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
+            )
+        return status
+
     def _await_intervals(self, now: float, allowance_s: float) -> SteadyStatus | None:
         """Return a pending status while an interval needed to judge progress is still unknown.
 
@@ -226,12 +229,10 @@ class LiveJudge:
             for layer in memory.by_layer.values() or (memory,)
             if fact in layer.interval_estimators and not layer.interval_estimators[fact].is_established(now)
         ]
-        return (
-            SteadyStatus(
-                False, reason=f"learning how often {unlearned[0]} rises (declare 'interval' to skip)"
-            )
-            if unlearned
-            else None
+        if not unlearned:
+            return None
+        return SteadyStatus(
+            False, reason=f"learning how often {unlearned[0]} rises (declare 'interval' to skip)"
         )
 
     def pending(self, now: float) -> list[ExpectationStatus]:
@@ -347,12 +348,11 @@ class LiveJudge:
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
         """Yield the times from which a halt of each restarted node would violate an ``always``."""
         view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
-        # ``memory.down`` is empty if no node was ever down, and then there is no restart to wait for.
-        for expectation in (
-            candidate
-            for candidate in self._scenario.expect
-            if candidate.phase == "always" and self.history.memory.down
-        ):
+        if not self.history.memory.down:  # No node was ever down, so there is no restart to wait for.
+            return
+        for expectation in self._scenario.expect:
+            if expectation.phase != "always":
+                continue
             tolerate_s = expectation.tolerate.seconds(self._units) if expectation.tolerate else 0.0
             yield from progress_due(expectation.that, view, tolerate_s).values()
 
@@ -364,20 +364,26 @@ class LiveJudge:
         """
         now, memory = self.history.snapshot, self.history.memory
         phases = {expectation.phase for expectation in self._scenario.expect}
+        if now is None:
+            return False
         # Without ``always``, only a ``during`` expectation waits, and only for an extended grace that is
         # still in use.
-        if now is None or "always" not in phases:
-            grace_ends = (spans[-1][1] for spans in memory.slow_starts.values())
-            return now is not None and "during" in phases and any(until >= now.t for until in grace_ends)
+        if "always" not in phases:
+            latest_graces = (spans[-1] for spans in memory.slow_starts.values())
+            return "during" in phases and any(until >= now.t for _, until in latest_graces)
         # Under ``always``, check each node that was ever down. ``spans`` holds its (start, end) downtimes.
         for name, spans in memory.down.items():
-            node, resumed_at = now.nodes.get(name), spans[-1][1] if spans else None
+            node = now.nodes.get(name)
             if node is None:
                 continue
             if node.status == "starting" or node.grace != "none":
                 return True
             is_up = node.answers and node.unready is None
-            if not (is_up or resumed_at is None or exceeds_resolution(now.t - resumed_at, memory.sample_s)):
+            _, resumed_at = spans[-1] if spans else (None, None)
+            just_resumed = resumed_at is not None and not exceeds_resolution(
+                now.t - resumed_at, memory.sample_s
+            )
+            if just_resumed and not is_up:
                 return True
         return False
 
@@ -483,7 +489,8 @@ class LiveJudge:
         if recovery.has_recovered:
             state = "held"
         start, last = recovery.hold.start, recovery.last
-        held_s, remaining_s = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
+        held_s = 0.0 if start is None else now - start
+        remaining_s = max(0.0, recovery.closes - now)
         return ExpectationStatus(
             expectation.name, "after", occurrence, state, last.answer, last.reason, held_s, remaining_s
         )

@@ -58,12 +58,14 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
 
 
 def evidence_gaps(index: JournalIndex) -> dict[str, str]:
-    """Describe by name lost hosts, failed commands, and faults whose past start or end is not verified."""
+    """Describe each lost host, failed command, and unverified start or heal so far, keyed by name."""
     gaps = {f"host {outage.host}": outage.text(index.start) for outage in index.outages}
     gaps |= {text: text for text in index.command_failures}
     for proof in prove(index).values():
         fault, occurrence = proof.verdict(index.start), proof.occurrence
         has_ended = occurrence.end is not None and occurrence.end <= index.last_t and not fault.permanent
-        if occurrence.start <= index.last_t and (not proof.is_proved or (has_ended and not fault.healed)):
+        has_begun = occurrence.start <= index.last_t
+        lacks_heal = has_ended and not fault.healed
+        if has_begun and (not proof.is_proved or lacks_heal):
             gaps[occurrence.name] = unproved_reason(fault)
     return gaps

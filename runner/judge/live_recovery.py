@@ -26,7 +26,9 @@ class LiveRecovery:
         ``late_s`` extends the deadline and the window, because the final verdict may date the fault's end
         later than the live run does.
         """
-        self.expectation, self.opens, self.begun = expectation, times.opens, begun
+        self.expectation = expectation
+        self.opens = times.opens
+        self.begun = begun
         self.closes = times.closes or times.opens
         self.hold = Hold(times.hold_s - SLACK_S, times.limit + late_s)
         self.last = NOTHING_SEEN
@@ -39,7 +41,9 @@ class LiveRecovery:
 
     def feed(self, t: float, finding: Finding, sample_s: float, excused_from: float = inf) -> None:
         """Process the condition's result. From ``excused_from`` on, another fault excuses a relapse."""
-        self.last, self.hold.sample_s, self.hold.excused_from = finding, sample_s, excused_from
+        self.last = finding
+        self.hold.sample_s = sample_s
+        self.hold.excused_from = excused_from
         is_gap = finding.answer is Answer.UNKNOWN and not finding.neutral
         if not is_gap:
             self._known_at = t

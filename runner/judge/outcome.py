@@ -108,14 +108,19 @@ def conclude(
     if left_behind or unhealed:
         code = NOT_HEALED
     if not reasons:
-        no_ops = {
-            name for name, occurrence in index.occurrences.items() if "undisturbed" in occurrence.claims
-        }
-        injected = [fault for fault in faults if fault.name not in no_ops]
-        is_control = index.header.get("undisturbed") or (no_ops and not injected)
-        control_note = ", without any fault" if is_control else ""
-        reasons = [_held_summary(expectations, injected, control_note) + _watched(index, expectations)]
+        reasons = [_held_reason(index, expectations, faults)]
     return verdict, code, tuple(dict.fromkeys(reasons))
+
+
+def _held_reason(
+    index: JournalIndex, expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict]
+) -> str:
+    """Summarize a run that held, and state if it was a control trial without any fault."""
+    no_ops = {name for name, occurrence in index.occurrences.items() if "undisturbed" in occurrence.claims}
+    injected = [fault for fault in faults if fault.name not in no_ops]
+    is_control = index.header.get("undisturbed") or (no_ops and not injected)
+    control_note = ", without any fault" if is_control else ""
+    return _held_summary(expectations, injected, control_note) + _watched(index, expectations)
 
 
 def _is_unverified(fault: FaultVerdict) -> bool:

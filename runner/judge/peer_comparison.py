@@ -72,7 +72,8 @@ class _Comparison:
                 for peer in list(self._open[node]):
                     self._close(node, peer, "unobserved")
         for node, listed in lists.items():
-            previously_live, live = self._live.get(node, frozenset()), (listed & near[node]) - stopped
+            previously_live = self._live.get(node, frozenset())
+            live = (listed & near[node]) - stopped
             # A peer that is gone from both graphs at once was lost only if a fault explains it.
             unreachable = {
                 peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
@@ -124,11 +125,13 @@ class _Comparison:
 
 def _is_cut(now: Snapshot, a: str, b: str) -> bool:
     """Return whether the observed reachability between two nodes is cut in either direction."""
-    # ``reach`` holds the groups of nodes (blocks), and the pairs of block numbers that are cut.
-    if now.reach is None or not now.reach[1]:
+    if now.reach is None:
         return False
-    i, j = (next((k for k, block in enumerate(now.reach[0]) if node in block), -1) for node in (a, b))
-    return (i, j) in now.reach[1] or (j, i) in now.reach[1]
+    blocks, cut_blocks = now.reach
+    if not cut_blocks:
+        return False
+    i, j = (next((k for k, block in enumerate(blocks) if node in block), -1) for node in (a, b))
+    return (i, j) in cut_blocks or (j, i) in cut_blocks
 
 
 def _detection(losses: list[StalePeer]) -> LossDetection:

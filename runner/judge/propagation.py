@@ -53,6 +53,14 @@ def spreads(
     }
 
 
+def _phase_at(t: float, faults: list[tuple[float, float]]) -> str:
+    """Return whether ``t`` is before, during or after the faults, which are given as (start, end)."""
+    ends = [end for start, end in faults if start <= t]
+    if not ends:
+        return "before"
+    return "during" if max(ends) > t else "after"
+
+
 def _spread(pattern: str, latency_s: float, index: JournalIndex, history: History) -> Spread:
     """Collect a pattern's messages, each with its phase and the nodes that were running to receive it."""
     logs, members = history.memory.logs, history.roster.members
@@ -82,10 +90,8 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
                 for start, stop in history.memory.down.get(node, ())
             )
         ]
-        fault_ends = [stop for start, stop in faults if start <= t]
         if running:
-            phase = "before" if not fault_ends else "during" if max(fault_ends) > t else "after"
-            messages.append((message, phase, running))
+            messages.append((message, _phase_at(t, faults), running))
     return Spread(messages, end, sorted(set(members) - set(nodes)))
 
 

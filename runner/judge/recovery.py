@@ -117,13 +117,16 @@ def _recovery_verdict(
     """
     frame, hold = window.frame, window.frame.new_hold()
     periods = _known_periods(node_results, frame.sample_s)
-    for previous, (start, end, answer) in zip([None, *periods], periods, strict=False):
-        # Two adjacent periods with the same result (``previous[2]``) have a long gap between them. It breaks
-        # the hold, unless the window recovered and ``missing`` allows gaps.
-        if previous and previous[2] is answer and not (result.start and window.expectation.missing):
+    excuses_gaps = result.start and window.expectation.missing
+    previous_answer = None
+    for start, end, answer in periods:
+        # Two adjacent periods with the same result have a long gap between them. It breaks the hold, unless
+        # the window recovered and ``missing`` allows gaps.
+        if answer is previous_answer and not excuses_gaps:
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
         hold.feed(end, _RESULTS[answer])
+        previous_answer = answer
     # A forbidden event at this node, such as a crash, rules out a recovery.
     is_refuted = node_results.answer is Answer.VIOLATED and any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED

@@ -89,11 +89,9 @@ def without_excused_gaps(
     for opens, closes in spans:
         last_known_at = opens
         gap_samples: list[SampleResult] = []
+        in_span = [sample for sample in marks if opens - EPSILON <= sample.t <= closes + EPSILON]
         # The final None stands for the end of the span, so that a gap up to there is measured too.
-        for sample in [
-            *(candidate for candidate in marks if opens - EPSILON <= candidate.t <= closes + EPSILON),
-            None,
-        ]:
+        for sample in [*in_span, None]:
             if sample and sample.is_gap:
                 gap_samples.append(sample)
                 continue

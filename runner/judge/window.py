@@ -102,7 +102,9 @@ class Window:
 
     def __init__(self, expectation: Expectation, frame: Frame, *, timing_only: bool = False) -> None:
         """Create the window. ``timing_only`` skips per-node results."""
-        self.expectation, self.frame, self.phase = expectation, frame, expectation.phase
+        self.expectation = expectation
+        self.frame = frame
+        self.phase = expectation.phase
         self.members = [self._track(part) for part in conjuncts(expectation.that)]
         self._sampled = [track for track in self.members if not track.cumulative]
         self.joint = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
@@ -205,16 +207,21 @@ class Window:
             if finding := (track.last if is_open else track.evaluate(view)):
                 _feed_known(hold, t, finding)
 
+    def _note_slow_starts(self, view: View) -> None:
+        """Note how long each node's extended start-up grace has lasted, for the window's caveats."""
+        t = view.now.t
+        for node, graces in view.memory.slow_starts.items():
+            start, end = graces[-1]
+            if end >= t:
+                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - start)
+
     def _feed_tracks(self, view: View) -> None:
         """Evaluate the conditions on a sample inside the window; update the holds and node results."""
         t = view.now.t
         if not view.now.is_blind:
             self.last_snapshot = view.now
-        # For the caveats of a window without a deadline, note how long each extended start-up grace has
-        # lasted. ``spans[-1]`` is the (start, end) of a node's latest one.
-        for node, spans in () if view.has_deadline else view.memory.slow_starts.items():
-            if spans[-1][1] >= t:
-                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - spans[-1][0])
+        if not view.has_deadline:
+            self._note_slow_starts(view)
         for track in self.members:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)
@@ -236,8 +243,11 @@ class Window:
             self._follow_failing_nodes(view, finding)
         # At the first sample after the deadline, keep the failures of the sample before it.
         if is_recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
-            failing = (item for item in self.nodes.items() if item[1].answer is Answer.VIOLATED)
-            self.failing_at_deadline = {node: results.reason for node, results in failing}
+            self.failing_at_deadline = {
+                node: results.reason
+                for node, results in self.nodes.items()
+                if results.answer is Answer.VIOLATED
+            }
         self._record_nodes(t, finding)
 
     def _follow_failing_nodes(self, view: View, finding: Finding) -> None:

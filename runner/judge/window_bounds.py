@@ -43,7 +43,8 @@ def frames_of(
     """
     sample_s = index.every()
     is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
-    for frame in (_check_frames if is_check else _frames)(expectation, index, proofs, units, rolling):
+    build_frames = _check_frames if is_check else _frames
+    for frame in build_frames(expectation, index, proofs, units, rolling):
         is_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
@@ -121,7 +122,8 @@ def _check_frames(
         The window is watched as if it had opened at the call, if that came later.
         """
         watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
-        spans = ((opens, watched.spans[0][1]),)
+        _, watched_until = watched.spans[0]
+        spans = ((opens, watched_until),)
         others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
         return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
@@ -177,11 +179,12 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     )
     if not spans:
         return replace(_ended_too_soon(frame.occurrence), closes=closes)
-    start = spans[0][0]
+    start, _ = spans[0]
+    _, end = spans[-1]
     # Forbidden events count from before the samples (``claimed``) only if the part includes the fault's
     # onset.
     is_from_onset = frame.claimed is not None and opens <= frame.onsets[0]
-    claimed = (frame.claimed[0], spans[-1][1]) if frame.claimed and is_from_onset else None
+    claimed = (frame.claimed[0], end) if frame.claimed and is_from_onset else None
     return replace(frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
 
 
@@ -320,13 +323,15 @@ def _during(
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active = _active_periods(index, proof)
-    whole_fault = min(start for start, _ in active), max(end for _, end in active)
-    all_parts_active = max(start for start, _ in active), min(end for _, end in active)
+    first_start, last_end = min(start for start, _ in active), max(end for _, end in active)
+    last_start, first_end = max(start for start, _ in active), min(end for _, end in active)
+    whole_fault = first_start, last_end
+    all_parts_active = last_start, first_end
     caveats: tuple[str, ...] = ()
     # Several periods that are not flaps are the parts of a staggered fault.
     if not occurrence.flaps and len(active) > 1:
         bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
-        skips_ramps = all_parts_active[0] < all_parts_active[1] and not covers_ramps(
+        skips_ramps = last_start < first_end and not covers_ramps(
             expectation.that, occurrence, bystanders, rolls=rolls
         )
         active = [all_parts_active if skips_ramps else whole_fault]
@@ -346,15 +351,13 @@ def _during(
     events_from = window_times(expectation, units, onsets[0], None).opens
     if events_from == onsets[0]:  # Without a grace period, events count from the command.
         events_from = min(
-            whole_fault[0], *(interval.commanded or interval.start for interval in proof.intervals)
+            first_start, *(interval.commanded or interval.start for interval in proof.intervals)
         )
     frame = Frame(
         occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
     )
     # Forbidden events count for longer than the samples (``claimed``): until just before the last heal.
-    return replace(
-        frame, claimed=(events_from, max(closes, whole_fault[1] - EVENT_DATING_S)), caveats=caveats
-    )
+    return replace(frame, claimed=(events_from, max(closes, last_end - EVENT_DATING_S)), caveats=caveats)
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
@@ -362,8 +365,10 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
 
     def heals_at(end: float | None) -> float:
         """Return when the removal of a fault with the planned ``end`` began, or else when the run stopped."""
-        if end is None or end >= index.closed:
-            return index.healing if end is None else index.closed
+        if end is None:
+            return index.healing
+        if end >= index.closed:
+            return index.closed
         change = index.line.near(end)
         return change.at if change else end
 

@@ -48,21 +48,8 @@ def resolve(window: Window) -> Resolution:
         if not window.expectation.missing and _starts_with_gap(window):
             return unknown(text, "check that these nodes report the facts, or lengthen the window")
         caveats.append(text)
-    if (
-        window.phase == "always"
-        and resolution.answer is Answer.HELD
-        and (starting := _still_starting(window))
-    ):
-        caveats.append(f"the run ended during the start-up grace of {names(starting)}")
-    if window.restarted_late and resolution.answer is Answer.HELD:
-        caveats.append(
-            f"the run ended too soon after the restart of {names(window.restarted_late)} to show a halt"
-        )
-    if window.slow_starts and resolution.answer is Answer.HELD:
-        caveats.append(
-            f"'ready.within' excused missing responses of {names(list(window.slow_starts))} for up to "
-            f"{max(window.slow_starts.values()):.0f} s after a start"
-        )
+    if resolution.answer is Answer.HELD:
+        caveats += _start_up_caveats(window)
     return resolution._replace(
         coverage=tuple(
             dict.fromkeys([*(item for part in member_results for item in part.coverage), *sample_coverage])
@@ -70,6 +57,23 @@ def resolve(window: Window) -> Resolution:
         caveats=tuple(dict.fromkeys(caveats)),
         causes=causes_of(window, member_results) if resolution.answer is Answer.VIOLATED else (),
     )
+
+
+def _start_up_caveats(window: Window) -> list[str]:
+    """Return the caveats of a held window in which nodes that had just started were not fully checked."""
+    caveats = []
+    if window.phase == "always" and (starting := _still_starting(window)):
+        caveats.append(f"the run ended during the start-up grace of {names(starting)}")
+    if window.restarted_late:
+        caveats.append(
+            f"the run ended too soon after the restart of {names(window.restarted_late)} to show a halt"
+        )
+    if window.slow_starts:
+        caveats.append(
+            f"'ready.within' excused missing responses of {names(list(window.slow_starts))} for up to "
+            f"{max(window.slow_starts.values()):.0f} s after a start"
+        )
+    return caveats
 
 
 def _still_starting(window: Window) -> list[str]:

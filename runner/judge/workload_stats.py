@@ -37,16 +37,9 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         for reason, failures in stream.failure_reasons.items():
             reasons[reason] = reasons.get(reason, 0) + failures
     outage = _outage(load, streams, index.start)
-    joins = index.line.joins()
-    per_node = [
-        (_outage(load, [stream], index.start, joins.get(stream.node)), stream.node) for stream in streams
-    ]
-    outages = [(node_outage, node) for node_outage, node in per_node if node_outage is not None]
-    worst, node = max(outages, key=lambda item: item[0].to_s - item[0].from_s, default=(None, ""))
-    # Report a single node's outage only if it is longer than that of the whole network.
-    if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
-        worst = None
-    (losses, is_certain), duplicated = confirmed_losses(load), duplicates(load)
+    node_outage = _longest_node_outage(load, index, outage)
+    losses, is_certain = confirmed_losses(load)
+    duplicated = duplicates(load)
     anomalies = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
     phases = _tally_phases(load, index)
     # The numbers of lost and of duplicated writes are None if none was found but some may have been missed.
@@ -58,7 +51,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         total.unknown + total.missed,
         dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
         outage,
-        worst and replace(worst, node=node),
+        node_outage,
         {phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
         count(losses.lost) if losses.lost or (is_certain and not losses.pending) else None,
         count(duplicated) if duplicated or (is_certain and load.detects_duplicates) else None,
@@ -83,6 +76,26 @@ def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
         return MissingWrites(), False
     losses = missing(load)
     return losses, all(controls.rejects_unsent.values()) and load.read_back is not None and not losses.unread
+
+
+def _longest_node_outage(
+    load: WorkloadHistory, index: JournalIndex, network_outage: ClientOutage | None
+) -> ClientOutage | None:
+    """Return the longest outage of a single node, if it is longer than that of the whole network."""
+    joins = index.line.joins()
+    outages = [
+        replace(outage, node=stream.node)
+        for stream in load.streams.values()
+        if (outage := _outage(load, [stream], index.start, joins.get(stream.node))) is not None
+    ]
+    longest = max(outages, key=_length_s, default=None)
+    if longest and network_outage and _length_s(longest) <= _length_s(network_outage) + SLOT_S:
+        return None
+    return longest
+
+
+def _length_s(outage: ClientOutage) -> float:
+    return outage.to_s - outage.from_s
 
 
 def _outage(

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import islice
 from math import inf
+from typing import Any
 
 from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.periods import (
@@ -114,18 +115,11 @@ class Analysis:
         self._lasting = lasting_nodes(self._index)
         self._stall_s = stall_time_s(scenario, self._index, events)
         self._replays = Replays(scenario, events, budget)
-        self._has_height = any(
-            "height" in (entry.get("facts") or {})
-            for event in events
-            if event["event"] == "sample"
-            for entry in (event.get("nodes") or {}).values()
-        )
+        self._has_height = any("height" in facts for facts in _sampled_facts(events))
         self._block_facts = {
             fact
-            for event in events
-            if event["event"] == "sample"
-            for entry in (event.get("nodes") or {}).values()
-            for fact, value in (entry.get("facts") or {}).items()
+            for facts in _sampled_facts(events)
+            for fact, value in facts.items()
             if isinstance(value, list | tuple)
         }
 
@@ -159,8 +153,10 @@ class Analysis:
                 attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
             )
         }
-        if len(distinct_results := set(blind_nodes_by_period.values())) <= 1:
-            return [replace(blind_spot, nodes=(distinct_results.pop() if distinct_results else None) or ())]
+        distinct_results = set(blind_nodes_by_period.values())
+        if len(distinct_results) <= 1:
+            blind_nodes = next(iter(distinct_results), None)
+            return [replace(blind_spot, nodes=blind_nodes or ())]
         return [
             CaughtDefect(defect, name) if nodes is None else replace(blind_spot, period=name, nodes=nodes)
             for name, nodes in blind_nodes_by_period.items()
@@ -194,7 +190,7 @@ class Analysis:
                 for nodes in classes
                 if (members := tuple(node for node in nodes if node not in exempt))
             )
-            for nodes in islice(affected, 1 if defect == "halt" else None):
+            for nodes in islice(affected, 1) if defect == "halt" else affected:
                 possible_onsets = [
                     candidate
                     for candidate in onsets
@@ -228,6 +224,14 @@ class Analysis:
         result = self._replays.plant(defect, latest.nodes[0], latest.onset.at, latest.load)
         planted = result if isinstance(result, Planted) else None
         return remedies.for_missed(defect, latest.onset, planted, self._replays, self._index)
+
+
+def _sampled_facts(events: Events) -> Iterator[Mapping[str, Any]]:
+    """Yield the facts of each node's entry in each sample."""
+    for event in events:
+        if event["event"] == "sample":
+            for entry in (event.get("nodes") or {}).values():
+                yield entry.get("facts") or {}
 
 
 def _period_start(attempt: Attempt) -> float:

@@ -55,20 +55,15 @@ def periods_of(index: JournalIndex) -> list[Period]:
 
     Each fault occurrence gives a period during it, and one from its end until the next fault starts.
     """
-    begun, run_end = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
+    begun = index.begun or 0.0
+    run_end = min(index.closed, max(index.samples, default=0.0))
     occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
     for occurrence in occurrences:
         end = run_end if occurrence.end is None else min(occurrence.end, run_end)
         if end > occurrence.start:
-            periods.append(
-                Period(
-                    f"during {occurrence.step}",
-                    occurrence.start,
-                    end,
-                    occurrence.step if end == run_end else "",
-                )
-            )
+            open_step = occurrence.step if end == run_end else ""
+            periods.append(Period(f"during {occurrence.step}", occurrence.start, end, open_step))
         if end < run_end:
             later_starts = [
                 other.start for other in occurrences if other is not occurrence and other.start > end
@@ -89,11 +84,14 @@ def onsets_of(
     time_to_show_s = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
     onsets = []
     for period in periods:
-        edge = min(EDGE_S, (period.end - period.start) / 2)
-        first, last = period.start + edge, period.end - edge
         if is_permanent:
             first, last = period.start, period.end - time_to_show_s
-        onsets += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
+        else:
+            edge = min(EDGE_S, (period.end - period.start) / 2)
+            first, last = period.start + edge, period.end - edge
+        onsets.append(Onset(first, period))
+        if last > first:
+            onsets.append(Onset(last, period))
     return sorted(onsets, key=lambda onset: onset.at)
 
 

@@ -45,7 +45,8 @@ class Replays:
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
     ) -> Planted | NotPlanted:
         """Plant a defect into the run's journal, or ``into`` one that has defects already."""
-        events, is_permanent = into or self.events, defect not in MOMENTARY
+        events = into or self.events
+        is_permanent = defect not in MOMENTARY
         layers = tuple(self.layers.members.values())
         return plant(
             events,

@@ -76,7 +76,9 @@ class Search:
         """Fill in the outcomes between the first and the last onset, which are known, by bisection."""
         if len(onsets) < 3:
             return
-        first, last, between = outcomes[onsets[0]], outcomes[onsets[-1]], onsets[1:-1]
+        first = outcomes[onsets[0]]
+        last = outcomes[onsets[-1]]
+        between = onsets[1:-1]
         # A window that catches both ends catches everything between. Misses at both ends need one more check.
         if first.windows & last.windows or (
             first.result == last.result == "missed" and self._misses(node, between)

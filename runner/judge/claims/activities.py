@@ -37,7 +37,8 @@ def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> boo
 
     ``unanswered`` lists the nodes that did not respond. The result is False if there are none.
     """
-    end, unanswered = event["t"] + TOLERANCE_S, event.get("unanswered", ())
+    end = event["t"] + TOLERANCE_S
+    unanswered = event.get("unanswered", ())
     crashed = {
         storage_event["node"]
         for storage_event in index.storage

@@ -18,7 +18,7 @@ from runner.judge.claims.claim import Claim
 from runner.judge.claims.heartbeats import Heartbeats, cut_by, monitoring_gap, verify_heal
 from runner.judge.claims.measurement import Probe
 from runner.judge.claims.partitions import active_midpoint, bypass_reason, traffic_across
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
@@ -84,7 +84,8 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     Any probe or data that crosses a blocked port disproves the fault. It is confirmed only if probes were
     dropped on every blocked port while other traffic passed, with no monitoring gap or bypass.
     """
-    start, end = interval.start, index.closed if interval.end is None else interval.end
+    start = interval.start
+    end = index.closed if interval.end is None else interval.end
     middle = active_midpoint(index, occurrence, interval, end)
     probed = cut_by(list(_probes(index, occurrence, middle)), start, end)
     usable = [probe for probe in probed if probe.works(start, end)]
@@ -105,20 +106,18 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     if heal_problem:
         agrees = False if healed is False else None
         evidence.append(Evidence("blocked ports after the heal", "all pass", heal_problem, end, agrees))
+    probe_gaps = (
+        _unverified_probe(probe)
+        for probe in usable
+        if probe not in blocked and not probe.is_hidden(start, end)
+    )
     gap = (
         _unverified_port(index, occurrence, middle, probed, blocked)
-        or next(
-            (
-                _unverified_probe(probe)
-                for probe in usable
-                if probe not in blocked and not probe.is_hidden(start, end)
-            ),
-            "",
-        )
+        or next(probe_gaps, "")
         or monitoring_gap(index, start, end)
         or bypass_reason(index, occurrence)
     )
-    effective = False if leaks or traffic else (None if gap else True)
+    effective = three_valued(disproved=bool(leaks or traffic), unverified=bool(gap))
     return ClaimResult(
         effective,
         healed,

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any
 
 from faults.model import ClockCondition
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Measurement, Phase, Schedule
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
@@ -39,10 +39,7 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         if offset is None:
             text = f"{node}'s process {pid} is not affected by the clock skew: {reason or 'not covered'}"
             evidence.append(Evidence(f"clock of {node}", _seconds(allowed_offsets[0]), text, t, False))
-        elif (
-            min(abs(offset - expected_offset) for expected_offset in allowed_offsets)
-            <= max(TOLERANCE_NS, error_ns or 0.0) + drift_ns
-        ):
+        elif _is_expected(offset, allowed_offsets, max(TOLERANCE_NS, error_ns or 0.0) + drift_ns):
             confirmed_at.setdefault(node, t)
         else:
             text = (
@@ -74,7 +71,7 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         )
         return ClaimResult(None, healed, None, healed_at, tuple(evidence), reason, why_left)
     return ClaimResult(
-        False if disproved else (None if unmeasured or not nodes else True),
+        three_valued(disproved=disproved, unverified=bool(unmeasured) or not nodes),
         healed,
         max(confirmed_at.values(), default=None),
         healed_at,
@@ -99,6 +96,11 @@ def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     return all(change.status().get(node) == "down" for change in index.line.between(start + 0.01, end - 0.01))
 
 
+def _is_expected(offset_ns: float, allowed_offsets: Sequence[float], tolerance_ns: float) -> bool:
+    """Check whether a measured clock offset is within the tolerance of one of the allowed offsets."""
+    return min(abs(offset_ns - allowed) for allowed in allowed_offsets) <= tolerance_ns
+
+
 def _measurements(
     index: JournalIndex, start: float, end: float
 ) -> Iterator[tuple[float, str, Any, float | None, float | None, str]]:
@@ -108,9 +110,11 @@ def _measurements(
     """
     for event in index.clocks:
         t = float(event["t"])
-        if not start <= t <= end - (0.01 if event["event"] == "clock" else 0):
-            continue
         # A ``clock`` event is the agent's report of a change. The other events are the runner's measurements.
+        # A report at the very end belongs to the heal.
+        latest = end - 0.01 if event["event"] == "clock" else end
+        if not start <= t <= latest:
+            continue
         if event["event"] == "clock":
             problems = event.get("problems") or []
             for pid, offset in event.get("offset_ns") or ():
@@ -165,7 +169,7 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
         if index.line.state(t).get("clocks", {}).get(node):
             expected, drift_ns = _expected(index, node, t)
             is_restored = all(
-                min(abs(offset - expected_offset) for expected_offset in expected) <= TOLERANCE_NS + drift_ns
+                _is_expected(offset, expected, TOLERANCE_NS + drift_ns)
                 for _, offset in event.get("offset_ns") or ()
             )
         else:
@@ -240,7 +244,8 @@ class ClockMeasurement(Measurement):
         The first is needed because nodes started in the phase do not report their clock offset.
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
-        restored, self._skewed = self._skewed - skewed, skewed
+        restored = self._skewed - skewed
+        self._skewed = skewed
         # Also measure the clocks whose skew has just ended, to verify the heal.
         if restored:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(restored)))

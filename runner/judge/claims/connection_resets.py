@@ -55,7 +55,8 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     remaining = sum(int(event.get("left") or 0) for event in resets)
     survivors = [f"{a}–{b}" for event in checks for a, b in event.get("left", ())]
     summary = f"{destroyed} destroyed, {remaining} left" if remaining else f"{destroyed} destroyed"
-    all_destroyed = (bool(destroyed) and not remaining) if destroyed or remaining else None
+    had_connections = bool(destroyed or remaining)
+    all_destroyed = not remaining if had_connections else None
     evidence = [Evidence("connections", "none left", summary, reset_at, all_destroyed)]
     if checks:
         before = sum(int(event.get("before") or 0) for event in checks)

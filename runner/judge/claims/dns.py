@@ -22,7 +22,7 @@ from runner.judge.claims.measurement import (
     Schedule,
     future_activations,
 )
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedOccurrence
@@ -49,9 +49,8 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     gaps: list[str] = []
     heals: list[tuple[bool | None, str]] = []
     refuted = False
-    for node in (
-        target for target in occurrence.targets if interval.units is None or target in interval.units
-    ):
+    nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
+    for node in nodes:
         hosts = index.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
         before = _last_responses(index, node, 0.0, interval.start)
         after = _first_responses(index, node, end, float("inf"))
@@ -66,7 +65,7 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
             control_ok = all(
                 _has_response(response) for host, response in responses.items() if host not in hosts
             )
-            agrees = False if resolved else (True if control_ok else None)
+            agrees = three_valued(disproved=bool(resolved), unverified=not control_ok)
             if not control_ok and not resolved:
                 gaps.append(f"{node}: the control DNS query also failed")
             evidence.append(
@@ -74,9 +73,11 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
             )
         if not occurrence.permanent:
             heals.append(_healed(index, node, hosts, before, after, end, evidence))
-    effective = False if refuted else (None if gaps or not evidence else True)
+    effective = three_valued(disproved=refuted, unverified=bool(gaps) or not evidence)
     healed, heal_problem = all_healed(heals)
-    reason = "" if effective is not None else (gaps[0] if gaps else "no DNS query was sent from any node")
+    reason = ""
+    if effective is None:
+        reason = gaps[0] if gaps else "no DNS query was sent from any node"
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(index, interval, end, measured)
 
@@ -223,7 +224,8 @@ class DnsMeasurement(Measurement):
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
         self._blocked_hosts.pop(ended, None)
-        queried, timeout = [*sorted(hosts), CONTROL], min(available_s, QUERY_TIMEOUT_S)
+        queried = [*sorted(hosts), CONTROL]
+        timeout = min(available_s, QUERY_TIMEOUT_S)
         callback = partial(self._journal_responses, node, self._run.now())
         self._run.ask("resolve", callback, eye=True, node=node, hosts=queried, timeout=timeout)
 

@@ -100,12 +100,10 @@ class _Check:
     when: str = ""
     """A label suffix for a measurement taken while the fault is not active."""
 
-    def figures(self) -> Iterator[tuple[Pair, PacketStats]]:
+    def stats_by_pair(self) -> Iterator[tuple[Pair, PacketStats]]:
         """Yield each measured node pair with its packet statistics."""
-        late_s, duration_s = (
-            float(self.event.get("late_s") or 0.0),
-            self.event.get("over") or self.until - self.since,
-        )
+        late_s = float(self.event.get("late_s") or 0.0)
+        duration_s = self.event.get("over") or self.until - self.since
         for name, data in self.event["pairs"].items():
             a, _, b = name.partition(" ")
             yield (a, b), PacketStats.read(data, late_s, float(duration_s))
@@ -128,7 +126,7 @@ def _constant_condition(index: JournalIndex, check: _Check, pair: Pair) -> LinkC
 
 
 def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
-    return any(index.line.is_cut(check.since, *pair) for pair, _ in check.figures())
+    return any(index.line.is_cut(check.since, *pair) for pair, _ in check.stats_by_pair())
 
 
 def _cases(
@@ -142,7 +140,7 @@ def _cases(
     the fault. ``case.parameters`` lists the parameters in which these two differ.
     """
     cases = []
-    for pair, stats in check.figures():
+    for pair, stats in check.stats_by_pair():
         expected = _constant_condition(index, check, pair)
         if expected is not None:
             alternative = _without(index, check, pair, interval.start)
@@ -176,7 +174,7 @@ def _baseline(
     Use the last valid measurement before the fault, otherwise the first one after it.
     """
     for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
-        for measured_pair, stats in check.figures():
+        for measured_pair, stats in check.stats_by_pair():
             if measured_pair == pair and not stats.doubt and stats.median is not None:
                 constant = _constant_condition(index, check, pair)
                 if constant is not None:
@@ -220,15 +218,12 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
     if agreeing and parameter in PROBABILITIES and not reason:
         reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
     reported = agreeing or matches
-    match = (
-        reported[0][1]
-        if len(reported) == 1
-        else _summarize_pairs(
-            parameter, [comparison for _, comparison in reported], [case for case, _ in reported]
-        )
-    )
-    agrees = True if agreeing and (parameter not in PROBABILITIES or not reason) else None
-    evidence = _evidence(check, parameter, [case for case, _ in reported], Match(agrees, match.seen))
+    cases = [case for case, _ in reported]
+    comparisons = [comparison for _, comparison in reported]
+    match = comparisons[0] if len(comparisons) == 1 else _summarize_pairs(parameter, comparisons, cases)
+    is_ambiguous = parameter in PROBABILITIES and bool(reason)
+    agrees = True if agreeing and not is_ambiguous else None
+    evidence = _evidence(check, parameter, cases, Match(agrees, match.seen))
     return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
 
 
@@ -280,7 +275,7 @@ def _verify_heal(
     # The fault's condition is now the alternative to rule out.
     for check in _checks(index, end, float("inf"), " after the heal"):
         measured = []
-        for pair, stats in check.figures():
+        for pair, stats in check.stats_by_pair():
             during_fault = pending.get(pair)
             expected = _constant_condition(index, check, pair) if during_fault else None
             if during_fault is not None and expected is not None and expected != during_fault.expected:
@@ -371,11 +366,9 @@ class LinkMeasurement(Measurement):
         without = {pair: model_without_fault.link(*pair) for pair in pairs}
         self._conditions.setdefault(occurrence.name, {}).update(expected)
         # Measure a second time only if the fault ends with this phase.
-        second_at_s = (
-            None
-            if until is None or active_units(occurrence.spans, until)
-            else self._last_time(expected, until, available_s)
-        )
+        second_at_s = None
+        if until is not None and not active_units(occurrence.spans, until):
+            second_at_s = self._last_time(expected, until, available_s)
         link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
         per_measurement_s = available_s if second_at_s is None else available_s / 2
         measure = partial(self._measure_phase, occurrence.name, link_states, per_measurement_s, without)

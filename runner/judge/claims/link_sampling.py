@@ -193,12 +193,11 @@ def _loss_run(link: LinkCondition) -> int:
     """Return how many consecutive lost packets rule out random loss. Corrupt datagrams count as lost."""
     loss_probability = 1 - (1 - link.loss) * (1 - link.corrupt)
     # The shortest run of random losses whose probability is at most ``FALSE_ALARM``.
-    run_length = (
-        1
-        if loss_probability <= 0
-        else MAX_LOSS_RUN
-        if loss_probability >= 1
-        else math.ceil(math.log(FALSE_ALARM) / math.log(loss_probability))
-    )
+    if loss_probability <= 0:
+        run_length = 1
+    elif loss_probability >= 1:
+        run_length = MAX_LOSS_RUN
+    else:
+        run_length = math.ceil(math.log(FALSE_ALARM) / math.log(loss_probability))
     # A saturated bandwidth limit also drops packets in a row.
     return min(max(run_length, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)

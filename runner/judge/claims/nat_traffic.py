@@ -110,16 +110,19 @@ class NatTraffic:
                     flow = flows.setdefault((client_port, address), _Flow(client_port))
                     flow.counts[self._samples] = tuple(counts)
         self._samples += 1
+        self._record_known_addresses(reply)
+        self._udp_errors.update(reply.get("udp_errors", ()))
+        self._closed.update(map(tuple, reply.get("closed", ())))
+
+    def _record_known_addresses(self, reply: Mapping[str, Any]) -> None:
+        """Record the nodes and ports that have traffic between known addresses."""
         for a, b, *_ in chain(*(reply.get(kind, ()) for kind in ("streams", "relayed", "datagrams"))):
             self._connected.update((a, b))
         for a, b, port in reply.get("udp_identified", ()):
             self._known_ports.setdefault(port, set()).update((a, b))
-        # ``ends`` is "local port>remote port".
-        for a, b, ends, _ in reply.get("streams", ()):
-            for port in re.findall(r"(?:^|>)(\d+)", str(ends)):
+        for a, b, port_pair, _ in reply.get("streams", ()):
+            for port in re.findall(r"(?:^|>)(\d+)", str(port_pair)):  # "local port>remote port"
                 self._known_ports.setdefault(int(port), set()).update((a, b))
-        self._udp_errors.update(reply.get("udp_errors", ()))
-        self._closed.update(map(tuple, reply.get("closed", ())))
 
     def bypasses(self) -> list[tuple[str, str, str]]:
         """Return a pair of partitioned nodes that may still be connected, with the reason; or nothing."""
@@ -173,8 +176,8 @@ class NatTraffic:
         uses_known_addresses = on_known_addresses.issuperset(pair)
         # Nodes that use known addresses may have a second path, unless all their addresses are known. Even
         # then, flows that only appear during the partition look like a fallback to a further address.
-        is_fallback = not any(0 in flow.counts for flow in chain(sent, received))
-        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair) and not is_fallback
+        is_in_first_sample = any(0 in flow.counts for flow in chain(sent, received))
+        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair) and is_in_first_sample
         if (
             protocol == "TCP"
             and not is_external
@@ -189,7 +192,8 @@ class NatTraffic:
         if direction == "across":  # normally dropped, so only the source port is evidence
             return bool(same_ports) and not uses_known_addresses
         # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
-        return bool(sent and received) and not (uses_known_addresses if protocol == "TCP" else is_external)
+        is_ruled_out = uses_known_addresses if protocol == "TCP" else is_external
+        return bool(sent and received) and not is_ruled_out
 
     def _separated(
         self, first_nodes: Iterable[str], second_nodes: Iterable[str]

@@ -73,7 +73,8 @@ class TrafficMeasurement(Measurement):
         all required nodes have sent traffic, or any node if none is required.
         """
         search.is_pending = False
-        new_senders, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
+        new_senders = set(reply.get("senders", ())) - search.senders
+        errors = reply.get("errors")
         search.senders |= new_senders
         if new_senders:
             emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=sorted(new_senders))

@@ -37,16 +37,19 @@ def _data_changes(
 
     Only changes in the time range ``span`` count.
     """
-    was_wiped, previous = False, None
+    start, end = span
+    was_wiped = False
+    previous = None
     for change in index.line.changes:
         current = change.state.get("versions", {}).get(node)
-        if span[0] - _SAME_INSTANT_S <= change.scheduled_at <= span[1] + _SAME_INSTANT_S:
+        if start - _SAME_INSTANT_S <= change.scheduled_at <= end + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:
                 yield change, "be wiped"
             elif previous == version and current not in (None, version):
                 yield change, f"switch to {current}"
         # Every state during a kill repeats its wipe, but only the first one removes data.
-        was_wiped, previous = bool(change.state.get("status", {}).get(node, {}).get("wipe")), current
+        was_wiped = bool(change.state.get("status", {}).get(node, {}).get("wipe"))
+        previous = current
 
 
 def early_restart(index: JournalIndex, node: str, due: float) -> str:

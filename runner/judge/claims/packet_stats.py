@@ -223,12 +223,13 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
     if parameter == "corrupt":
         return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
     # The remaining parameter is reordering. Jitter above half the packet interval can reorder any fraction.
+    jitter_reorders = link.jitter_s > case.stats.gap_s / 2
     if not link.reorder:
-        return 0.0, 1.0 if link.jitter_s > case.stats.gap_s / 2 else 0.0
+        return 0.0, (1.0 if jitter_reorders else 0.0)
     packets_in_flight = int(link.delay_s / case.stats.gap_s) if case.stats.gap_s else 1
     # The probability that no earlier packet is queued, so that reordering is invisible.
     invisible = (link.reorder + link.loss * (1 - link.reorder)) ** max(1, packets_in_flight)
-    return link.reorder * (1 - invisible), 1.0 if link.jitter_s > case.stats.gap_s / 2 else link.reorder
+    return link.reorder * (1 - invisible), (1.0 if jitter_reorders else link.reorder)
 
 
 def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
@@ -289,12 +290,10 @@ def _time(parameter: str, case: MeasuredPair) -> Match:
     slack += stats.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
     queue = float("inf") if case.expected.rate_bit_s else 0.0
-    text = (
-        f"{_ms(measured)} more"
-        if parameter == "delay_s"
-        else f"{_ms(measured)} more spread between p50 and p90"
-    )
-    text += f" than without the fault, ±{_ms(slack)}" if parameter == "delay_s" else f", ±{_ms(slack)}"
+    if parameter == "delay_s":
+        text = f"{_ms(measured)} more than without the fault, ±{_ms(slack)}"
+    else:
+        text = f"{_ms(measured)} more spread between p50 and p90, ±{_ms(slack)}"
     if not expected - slack <= measured <= expected + slack + queue:
         return Match(False, text)
     if abs(measured - expected) >= abs(measured - other):
@@ -317,21 +316,22 @@ def _rate(case: MeasuredPair) -> Match:
 
     The result is inconclusive if the link or the test traffic was too slow to show the limit.
     """
-    stats, limit, other_limit = case.stats, case.expected.rate_bit_s, case.alternative.rate_bit_s
+    stats = case.stats
+    limit, former_limit = case.expected.rate_bit_s, case.alternative.rate_bit_s
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")
     text = f"{_bits(stats.rate)} throughput"
     # No limit is expected, as after a heal: the throughput must clearly exceed the former limit.
     if limit is None:
-        assert other_limit is not None
-        if stats.rate > RATE_FREE * other_limit:
+        assert former_limit is not None
+        if stats.rate > RATE_FREE * former_limit:
             return Match(True, text)
-        if stats.rate <= (1 + RATE_SHARE) * other_limit:
+        if stats.rate <= (1 + RATE_SHARE) * former_limit:
             return Match(False, f"only {text}")
         return Match(
             None,
             text,
-            f"{text}, too close to the former limit of {format_bit_rate(other_limit)} to verify its removal",
+            f"{text}, too close to the former limit of {format_bit_rate(former_limit)} to verify its removal",
         )
     if stats.rate > (1 + RATE_SHARE) * limit:
         return Match(False, text)

@@ -10,7 +10,7 @@ from faults.conditions.cuts import LinkCut
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.escapes import escaped_at
 from runner.judge.claims.heartbeats import Heartbeats, cut_by, longest_transit_s, monitoring_gap, verify_heal
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span, three_valued
 from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
@@ -81,11 +81,9 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         )
         return ClaimResult(None, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     is_disproved = bool(leaks or scan_leaks or traffic)
-    some_not_stopped = len(stopped) < len(usable) and not is_disproved
     # Without a counterexample, one stopped pair or one scan is enough here. ``gap`` then checks the coverage.
-    effective = (
-        False if is_disproved else (None if some_not_stopped and not stopped and not scan_times else True)
-    )
+    is_unobserved = bool(usable) and not stopped and not scan_times
+    effective = three_valued(disproved=is_disproved, unverified=is_unobserved)
     observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
     gap = "" if scan_times or is_disproved else _unmonitored_link(index, occurrence, middle, observed_pairs)
     gap = (
@@ -96,10 +94,11 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     )
     if effective and gap:
         effective = None
+    first_scan_at = scan_times[0] if scan_times else None
     return ClaimResult(
         effective,
         healed,
-        max(stop_times, default=None) if stop_times else (scan_times[0] if scan_times else None),
+        max(stop_times, default=first_scan_at),
         healed_at,
         tuple(evidence),
         why="" if effective is not None else gap or "the partition was too short to verify with heartbeats",
@@ -124,7 +123,8 @@ def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Inter
         (since for node, since in index.unobservable_since.items() if node in occurrence.touched), default=end
     )
     change = index.line.near(interval.start)
-    return (max(interval.start, change.done if change else interval.start) + min(end, observable_until)) / 2
+    applied_at = max(interval.start, change.done) if change else interval.start
+    return (applied_at + min(end, observable_until)) / 2
 
 
 def _pairs(
@@ -204,11 +204,12 @@ def _scan_evidence(
     touched = occurrence.touched
     order = [node.name for node in index.nodes]
     margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
-    # Skip scans near a change of the model. ``reach[1]`` holds the pairs of blocks that a scan found cut.
+    # Skip scans near a change of the model.
     for t, reach in index.reachability_scans:
         if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
             continue
         block = block_of(reach)
+        _, cut_blocks = reach
         # Nodes that briefly escaped the partition are reported separately.
         present = [node for node in order if node not in escaped_at(index, t)]
         crossing = [
@@ -221,7 +222,9 @@ def _scan_evidence(
             continue
         times.append(t)
         leaking = [
-            (a, b) for a, b in crossing if a in block and b in block and (block[a], block[b]) not in reach[1]
+            (a, b)
+            for a, b in crossing
+            if a in block and b in block and (block[a], block[b]) not in cut_blocks
         ]
         if leaking:
             text = names([f"{a}→{b}" for a, b in leaking], 5)

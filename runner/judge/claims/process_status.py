@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any, Literal
+from typing import Literal
 
 from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
@@ -12,7 +12,7 @@ from runner.judge.claims.escapes import REAPPLY_S
 from runner.judge.claims.measurement import Measurement, Phase
 from runner.judge.claims.overlaps import REMEDY, early_restart
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
@@ -116,7 +116,7 @@ def _verify_lasting(
     if healed is False and unreported == nodes and index.line.near(interval.start) is None:
         healed, heal_problem = None, "the fault was never applied"
     return ClaimResult(
-        False if disproved else (None if unreported or exited or unsampled else True),
+        three_valued(disproved=disproved, unverified=bool(unreported or exited or unsampled)),
         healed,
         max(times, default=interval.start),
         healed_at,
@@ -386,26 +386,31 @@ def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
     return due + RESTART_S
 
 
+def _reported_start(
+    index: JournalIndex, node: str, claim: ProcessClaim, interval: Interval
+) -> LifeEvent | None:
+    """Return the agent's report that a node was started or restarted in time, if there is one."""
+    due = interval.start - TOLERANCE_S
+    # A restart must report an exit first. The start is then due from that exit on.
+    if claim == "restarted":
+        exited = _first_event(index, "exited", node, due, interval.start + RESTART_S)
+        if not exited:
+            return None
+        due = float(exited["t"])
+    return _first_event(index, "started", node, due, _start_deadline(index, node, due))
+
+
 def _verify_momentary(
     index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
     """Verify a restart or start: the agent reported it, and the samples show only new processes."""
-    start, nodes = interval.start - TOLERANCE_S, _nodes(occurrence, interval)
+    nodes = _nodes(occurrence, interval)
     times: list[float] = []
     missing: list[str] = []
     unverified_reasons: list[str] = []
     evidence: list[Evidence] = []
     for node in nodes:
-        # A restart must report an exit first. The start is then due from that exit on.
-        start_due: Any = start
-        if claim == "restarted":
-            exited = _first_event(index, "exited", node, start, interval.start + RESTART_S)
-            start_due = float(exited["t"]) if exited else None
-        started = (
-            _first_event(index, "started", node, start_due, _start_deadline(index, node, start_due))
-            if start_due is not None
-            else None
-        )
+        started = _reported_start(index, node, claim, interval)
         if started is None:
             missing.append(node)
             continue
@@ -421,17 +426,15 @@ def _verify_momentary(
         evidence.append(
             Evidence("processes", f"are {claim}", text, max(times), None if unverified_reasons else True)
         )
-    reason, overlap = unverified_reasons[0] if unverified_reasons else "", ""
+    reason = unverified_reasons[0] if unverified_reasons else ""
+    overlap = ""
     if missing:
         overlap = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
         reason = overlap or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
-    verified = (
-        False
-        if any(item.agrees is False for item in evidence)
-        else (None if missing or unverified_reasons else True)
-    )
+    disproved = any(item.agrees is False for item in evidence)
+    verified = three_valued(disproved=disproved, unverified=bool(missing or unverified_reasons))
     last_start = max(times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
     return ClaimResult(

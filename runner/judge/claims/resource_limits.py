@@ -29,7 +29,7 @@ from runner.judge.claims.measurement import (
     Schedule,
     future_activations,
 )
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedOccurrence
@@ -68,7 +68,8 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     results: list[bool | None] = []
     heals: list[tuple[bool | None, str]] = []
     applied, removed = index.line.near(interval.start), index.line.near(end)
-    since, until = applied.done if applied else interval.start, removed.at if removed else end + TOLERANCE_S
+    since = applied.done if applied else interval.start
+    until = removed.at if removed else end + TOLERANCE_S
     for node in nodes:
         for kind, limit in _limits(index, node, interval.start, end):
             samples = _samples(index, node, since, until)
@@ -82,10 +83,8 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
                 agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
                 # Early samples alone are not enough, because the limit may have been removed since.
                 if agrees and float(samples[-1]["at"]) < (since + until) / 2:
-                    agrees, reason = (
-                        None,
-                        f"{LABELS[kind]} usage was not sampled in the second half of the fault",
-                    )
+                    agrees = None
+                    reason = f"{LABELS[kind]} usage was not sampled in the second half of the fault"
             results.append(agrees)
             at = float(samples[-1]["at"]) if samples else interval.start
             evidence.append(
@@ -95,13 +94,11 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
                 reasons.append(f"{node}: {reason}")
             if not occurrence.permanent:
                 heals.append(_verify_heal(index, node, kind, limit, end, evidence))
-    effective = False if False in results else (None if reasons or not results else True)
+    effective = three_valued(disproved=False in results, unverified=bool(reasons) or not results)
     healed, heal_problem = all_healed(heals)
-    reason = (
-        ""
-        if effective is not None
-        else (reasons[0] if reasons else "the targets' resource usage was not measured")
-    )
+    reason = ""
+    if effective is None:
+        reason = reasons[0] if reasons else "the targets' resource usage was not measured"
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(index, interval, end, measured)
 
@@ -137,7 +134,8 @@ def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
     usage = list(_cpu_usage(samples))
     if not usage:
         return None, "not measured", "CPU usage was not measured"
-    peak, throttled_s = max(cores for cores, _ in usage), sum(seconds for _, seconds in usage)
+    peak = max(cores for cores, _ in usage)
+    throttled_s = sum(seconds for _, seconds in usage)
     if problem := _unlimited(samples, "cpu_limit"):
         return False, problem, ""
     finding = f"used {format_percent(round(peak, 4))} of a core and was throttled for {throttled_s:.2f} s"
@@ -162,10 +160,8 @@ def _unlimited(samples: Sequence[UsageSample], resource: str) -> str:
 def _cpu_usage(samples: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
     """Yield (cores used, seconds throttled) between consecutive samples."""
     for earlier, later in pairwise(samples):
-        elapsed_s, cpu_s = (
-            float(later["at"]) - float(earlier["at"]),
-            float(later["cpu_s"]) - float(earlier["cpu_s"]),
-        )
+        elapsed_s = float(later["at"]) - float(earlier["at"])
+        cpu_s = float(later["cpu_s"]) - float(earlier["cpu_s"])
         # Skip samples that are too close together, span a counter reset, or have different sources
         # (``cpu_of``).
         if elapsed_s >= MIN_SAMPLE_GAP_S and cpu_s >= 0 and earlier.get("cpu_of") == later.get("cpu_of"):
@@ -398,7 +394,8 @@ class UsageMeasurement(Measurement):
 
     def _schedule_during(self, occurrence: str, phase: Phase) -> None:
         """Schedule samples at both ends of a phase, with a disk speed test wherever one fits."""
-        limits, first = self._limits_by_occurrence[occurrence], phase.now_s + SETTLE_S
+        limits = self._limits_by_occurrence[occurrence]
+        first = phase.now_s + SETTLE_S
         last = (
             phase.now_s + OPEN_PHASE_SAMPLE_S if phase.until_s is None else phase.until_s - USE_BEFORE_END_S
         )
@@ -406,14 +403,14 @@ class UsageMeasurement(Measurement):
         tests_disk_speed = limits_disk_rate and last - first >= SPEED_S
         if limits_disk_rate and not tests_disk_speed:
             self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
-        self._run.at(first, partial(self._sample, limits, timed=tests_disk_speed))
+        self._run.at(first, partial(self._sample, limits, test_speed=tests_disk_speed))
         if tests_disk_speed and last - first >= 2 * SPEED_S:
             self._run.at(last - SPEED_S, partial(self._sample, limits))
         if last >= first:
-            self._run.at(last, partial(self._sample, limits, timed=False))
+            self._run.at(last, partial(self._sample, limits, test_speed=False))
 
-    def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", timed: bool = True) -> None:
-        """Sample the usage of the nodes in ``limits`` and, if ``timed``, their disk throughput.
+    def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", test_speed: bool = True) -> None:
+        """Sample the usage of the nodes in ``limits`` and, if ``test_speed``, their disk throughput.
 
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
@@ -421,7 +418,7 @@ class UsageMeasurement(Measurement):
         speeds = {
             node: node_limits.disk_bytes_s
             for node, node_limits in limits.items()
-            if timed and node_limits.disk_bytes_s
+            if test_speed and node_limits.disk_bytes_s
         }
         self._run.ask("usage", self._record, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
 

@@ -32,20 +32,29 @@ class ClaimResult:
     """How to obtain the missing evidence, if the usual advice does not apply."""
 
 
+def three_valued(*, disproved: bool, unverified: bool) -> bool | None:
+    """Return False for a claim that is disproved, else None for one that is unverified, else True."""
+    if disproved:
+        return False
+    return None if unverified else True
+
+
 def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, str]:
     """Combine (healed, reason) pairs by three-valued conjunction, keeping the first deciding reason."""
     results = [is_healed for is_healed, _ in lefts]
-    healed = False if False in results else (True if results and None not in results else None)
+    healed = three_valued(disproved=False in results, unverified=not results or None in results)
     return healed, next((reason for is_healed, reason in lefts if is_healed is healed), "")
 
 
 def as_commanded(index: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
     """Date a verified fault and its heal by the kernel changes, the most precise times known."""
-    begun, ended = index.line.near(interval.start), index.line.near(end)
+    injection, removal = index.line.near(interval.start), index.line.near(end)
+    injected_at = injection.done if injection else interval.start
+    removed_at = removal.done if removal else end
     return replace(
         measured,
-        effective_at=(begun.done if begun else interval.start) if measured.effective else None,
-        healed_at=(ended.done if ended else end) if measured.healed else None,
+        effective_at=injected_at if measured.effective else None,
+        healed_at=removed_at if measured.healed else None,
     )
 
 

@@ -11,7 +11,7 @@ from faults.conditions.syscalls import SyscallRules
 from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.process_status import process_claim
-from runner.judge.claims.result import ClaimResult, all_healed, as_commanded
+from runner.judge.claims.result import ClaimResult, all_healed, as_commanded, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.records.events.nodes import StorageEvent
@@ -52,7 +52,8 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
     )
     gaps = [f"disk of {node}: {absent}" for node, events in by_node.items() if not events]
     gaps += [f"{item.what}: {item.seen}" for item in evidence if item.agrees is None]
-    effective = False if any(item.agrees is False for item in evidence) else (None if gaps else True)
+    disproved = any(item.agrees is False for item in evidence)
+    effective = three_valued(disproved=disproved, unverified=bool(gaps))
     return ClaimResult(effective, None, evidence=evidence, why=gaps[0] if gaps else "")
 
 

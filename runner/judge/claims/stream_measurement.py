@@ -66,15 +66,19 @@ class StreamMeasurement(Measurement):
         active = set()
         for occurrence in () if phase.healed else phase.present:
             if state := phase.state_of(occurrence).get(self.of):
-                active.add(key := (occurrence.name, repr(state)))
-                cut = self._cuts[key] = self._cuts.get(key) or self._register(occurrence.name, state, phase)
+                key = occurrence.name, repr(state)
+                active.add(key)
+                cut = self._cuts.get(key) or self._register(occurrence.name, state, phase)
+                self._cuts[key] = cut
                 # The phase must fit the wait for packets in flight (``drained_s``) and two samples.
-                if phase.length_s > max(SETTLE_S, cut.drained_s - phase.now_s) + SETTLE_S + BEFORE_END_S:
+                wait_s = max(SETTLE_S, cut.drained_s - phase.now_s)
+                if phase.length_s > wait_s + SETTLE_S + BEFORE_END_S:
                     for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
                         self._plan(cut, phase, end_s)
         for key, cut in self._cuts.items():
+            has_just_ended = key not in active and not cut.has_late_samples
             # The end of a run drops the samples that were scheduled before it.
-            if cut.needs_nat_check and (phase.healed or not (key in active or cut.has_late_samples)):
+            if cut.needs_nat_check and (phase.healed or has_just_ended):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
 

@@ -9,7 +9,7 @@ from faults.conditions.versions import Version
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.overlaps import REMEDY, overtaken_upgrade
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
-from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
@@ -26,7 +26,8 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     Each target must have been started with the new version, and have only new processes. A later start with
     another version, an unreported process or a wrong self-reported version disproves the upgrade.
     """
-    start, end = interval.start, index.closed if interval.end is None else interval.end
+    start = interval.start
+    end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     change = index.line.near(start)
     state = change.state if change is not None else index.line.state(start + TOLERANCE_S)
@@ -69,17 +70,17 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         evidence += _self_reported_versions(index, versions, upgraded, start, end)
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
     disproved = any(item.agrees is False for item in evidence)
+    overlap = next(filter(None, overlaps.values()), "")
+    first_gap = gaps[0] if gaps else ""
     return ClaimResult(
-        False if disproved else (None if unreported or gaps or not nodes else True),
+        three_valued(disproved=disproved, unverified=bool(unreported or gaps) or not nodes),
         healed,
         max(upgraded.values(), default=None),
         healed_at,
         tuple(evidence),
-        next(filter(None, overlaps.values()), "")
-        or _unreported_reason(unreported, versions)
-        or "".join(gaps[:1]),
+        overlap or _unreported_reason(unreported, versions) or first_gap,
         heal_problem,
-        REMEDY if any(overlaps.values()) else "",
+        REMEDY if overlap else "",
     )
 
 

@@ -196,7 +196,8 @@ class Rollback:
                 if fact in self._done and not self._lasting:
                     limits.pop(fact, None)
                 elif fact not in self._done and fact in previous_facts and (lower := _lower(reported, value)):
-                    limits[fact], self.began = lower[0], self.began or t
+                    limits[fact] = lower[0]
+                    self.began = self.began or t
                     self._done.add(fact)
             if not reported or reported[-1] != value:
                 reported.append(value)

@@ -44,7 +44,8 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
                 remaining = " ".join(
                     peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node}
                 )
-                facts |= {name: remaining} if remaining != text else {}
+                if remaining != text:
+                    facts[name] = remaining
         if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
             if state.name == node:
                 facts["peers"] = 0
@@ -82,11 +83,10 @@ def _without_edges(
             continue
         # A sample lists only the graphs that changed. None means that the graphs were not observed.
         graph = event.get("graph", {})
-        recorded = (
-            {}
-            if graph is None
-            else recorded | {kind: edges for kind, edges in graph.items() if edges is not None}
-        )
+        if graph is None:
+            recorded = {}
+        else:
+            recorded = recorded | {kind: edges for kind, edges in graph.items() if edges is not None}
         is_cut = start <= event["t"] < end
         # Rewrite the graphs when the disconnection begins or ends, and whenever they change during it.
         if recorded and (is_cut != was_cut or (is_cut and graph)):
@@ -96,7 +96,8 @@ def _without_edges(
             }
             peers = {end_node for edge in recorded.get("overlay", ()) if node in edge for end_node in edge}
             if was_cut or any(len(remaining[kind]) != len(recorded[kind]) for kind in remaining):
-                result[index], was_cut = {**event, "graph": remaining}, is_cut
+                result[index] = {**event, "graph": remaining}
+                was_cut = is_cut
         if is_cut:
             neighbours[event["t"]] = peers
     return result, neighbours

@@ -105,7 +105,8 @@ def _inserted(events: Events, event: Event) -> list[Event]:
 def _unresponsive(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
     """Replace a node's responses in ``[start, end)`` by an error."""
     result = list(events)
-    state, is_silent = samples.RecordedNode(node), False
+    state = samples.RecordedNode(node)
+    is_silent = False
     for index, event in enumerate(events):
         is_inside = start <= event["t"] < end
         if event["event"] == "audit" and is_inside and node in event["nodes"]:
@@ -115,7 +116,7 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
             continue
         state.update(event)
         # Only the outage and the first sample after it change, and only where the node was observed.
-        is_unobserved = state.answers is state.entry.get("answers") is None
+        is_unobserved = state.answers is None and state.entry.get("answers") is None
         if not (is_inside or is_silent) or is_unobserved:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
@@ -130,7 +131,8 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
             }
         elif not is_silent or event.get("key"):
             entries[node] = {"answers": False, "why": error}
-        result[index], is_silent = {**event, "nodes": entries}, is_inside
+        result[index] = {**event, "nodes": entries}
+        is_silent = is_inside
     return workloads.refuse(result, node, start, end, error)
 
 
@@ -143,7 +145,8 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
     recorded: dict[str, Any] = {}
     is_gone = False
     for index, event in enumerate(events):
-        kind, is_inside = event["event"], start <= event["t"] < end
+        kind = event["event"]
+        is_inside = start <= event["t"] < end
         if kind == "sample":
             keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
             recorded |= {key: event[key][node] for key in keys}
@@ -152,7 +155,8 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
             if is_inside != is_gone or (is_inside and keys):
                 values = {"processes": "none", "born": None} if is_inside else recorded
                 states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}
-                result[index], is_gone = {**event, **states}, is_inside
+                result[index] = {**event, **states}
+                is_gone = is_inside
         elif is_inside and kind == "processes" and node in event["nodes"]:
             result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
         elif is_inside and kind in ("clock_check", "usage_check") and node in event["nodes"]:

@@ -39,7 +39,10 @@ class RecordedNode:
         if "answers" in entry:
             self.answers, self.why = entry["answers"], entry.get("why") or ""
         for fact, polled in (entry.get("observed") or {}).items():
-            (self._slow.discard if polled is None else self._slow.add)(fact)
+            if polled is None:
+                self._slow.discard(fact)
+            else:
+                self._slow.add(fact)
 
     def was_polled(self, fact: str) -> bool:
         """Check whether the latest sample has a new response for a fact."""

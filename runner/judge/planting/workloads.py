@@ -57,21 +57,24 @@ def _fail_requests(
     becomes unknown.
     """
     result = list(events)
+    start, end = span
     failed: dict[str, Keys] = {name: {} for name in loads}
     for index, event in enumerate(events):
-        if event["event"] != "load" or event["load"] not in loads or event["t"] < span[0]:
+        if event["event"] != "load" or event["load"] not in loads or event["t"] < start:
             continue
-        workload, outcomes = loads[event["load"]], dict(event["nodes"])
+        workload = loads[event["load"]]
+        outcomes = dict(event["nodes"])
         for node in outcomes.keys() & nodes:
             old = outcomes[node]
             acked = dict(zip(_numbers(old.get("acked")), old.get("ms") or (), strict=True))
             lost = {
                 number
                 for number, ms in acked.items()
-                if span[0] <= _due(workload, node, number) + ms / 1000 < span[1]
+                if start <= _due(workload, node, number) + ms / 1000 < end
             }
             if lost:
-                failed[event["load"]].setdefault(str(workload["streams"][node][0]), set()).update(lost)
+                stream = str(workload["streams"][node][0])
+                failed[event["load"]].setdefault(stream, set()).update(lost)
                 key = "refused" if error == "refused" else "unknown"
                 errors = old.get(key) or {}
                 outcomes[node] = {
@@ -82,7 +85,7 @@ def _fail_requests(
                 }
                 result[index] = {**event, "nodes": outcomes}
     for index, event in enumerate(result):
-        if event["event"] == "read" and event["t"] >= span[0] and failed.get(event["load"]):
+        if event["event"] == "read" and event["t"] >= start and failed.get(event["load"]):
             result[index] = _without(event, ("there", "missing", "wrong"), failed[event["load"]])
     return result
 
@@ -117,7 +120,8 @@ def refuse(events: Events, node: str, start: float, end: float, why: str) -> lis
     """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back."""
     result: list[Event] = []
     for event in _fail_requests(events, declared(events), [node], (start, end), why):
-        kind, is_inside = event["event"], start <= event["t"] < end
+        kind = event["event"]
+        is_inside = start <= event["t"] < end
         if is_inside and kind == "read" and event["node"] == node:
             result.append({**event, "there": {}, "missing": {}, "wrong": {}, "why": why})
         elif is_inside and kind == "sought" and node in event["nodes"]:
@@ -145,13 +149,14 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
         heights = [
             report["height"] for _, report in reports if report["t"] < at and report.get("height") is not None
         ]
+        stalled_height = max(heights, default=0)
         stored_later = _stored_after(workload, [event for _, event in reports], at)
         # Remove the later writes from the read-back, and keep its height at the last one before the stall.
         for index, event in reports:
             if event["t"] >= at:
                 result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
-                if event.get("height") is not None and event["height"] > max(heights, default=0):
-                    result[index] = {**result[index], "height": max(heights, default=0)}
+                if event.get("height") is not None and event["height"] > stalled_height:
+                    result[index] = {**result[index], "height": stalled_height}
     return result
 
 

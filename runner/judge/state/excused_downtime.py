@@ -25,12 +25,14 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
     ``line`` is the history of commanded network states.
     """
     participants = participants_of(header)
-    quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
+    quorum = float(header.get("quorum") or 2 / 3)
+    joins = line.joins()
     times = line.membership.times
     intervals: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
-        for node in change.restarted(line.changes[index - 1].state if index else {}):
+        previous_state = line.changes[index - 1].state if index else {}
+        for node in change.restarted(previous_state):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         # Split the state's period at each membership change. ``possible.lowest`` is empty until the first
         # one.

@@ -39,7 +39,8 @@ def failed_commands(
     for event in problems:
         if not (command := event.get("command")) or "node" not in event:
             continue
-        node, t, is_pending = event["node"], float(event["t"]), bool(event.get("pending"))
+        node, t = event["node"], float(event["t"])
+        is_pending = bool(event.get("pending"))
         node_events = [
             (life_event["event"], float(life_event["t"]))
             for life_event in life

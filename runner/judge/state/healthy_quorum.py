@@ -40,7 +40,8 @@ class HealthyQuorums:
         A ``request`` step impairs its targets while it runs. The model does not describe what a Chaos Toolkit
         activity does, so no quorum is claimed during one.
         """
-        membership, busy_nodes = self._line.membership, frozenset[str]()
+        membership = self._line.membership
+        busy_nodes = frozenset[str]()
         start = membership.since(t)
         # An activity that has begun also begins a new period, and so does its end.
         for occurrence in self._timeline.occurrences.values():
@@ -55,10 +56,13 @@ class HealthyQuorums:
                     if finished is None or occurrence.end is None
                     else max(float(finished["t"]), occurrence.end)
                 )
-                if end > t and occurrence.kind != "request":
+                if end <= t:
+                    start = max(start, end)
+                elif occurrence.kind == "request":
+                    busy_nodes = busy_nodes.union(occurrence.targets)
+                    start = max(start, occurrence.start)
+                else:
                     return QuorumPeriod(occurrence.start, since=occurrence.start)
-                busy_nodes = busy_nodes.union(occurrence.targets if end > t else ())
-                start = max(start, occurrence.start if end > t else end)
         # Cache the quorum by everything that it depends on. The lengths change while a live run goes on.
         index = self._line.index(t)
         key = index, len(self._line.changes), membership.since(t), len(membership.times), busy_nodes
@@ -110,7 +114,8 @@ class HealthyQuorums:
         Without a quorum, the returned period has no healthy nodes.
         """
         last = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
-        joins, state = self._line.joins(), last.state
+        joins = self._line.joins()
+        state = last.state
         started = [node for node in self._nodes if joins.get(node, -inf) <= last.at]
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
         running = [node for node in started if node not in last.status()]

@@ -43,7 +43,9 @@ class Outages:
 
     def record(self, event: LinkEvent) -> None:
         """Record a ``link`` event. A later event for the same outage updates it."""
-        host, since, back = str(event["host"]), float(event["lost"]), event.get("back")
+        host = str(event["host"])
+        since = float(event["lost"])
+        back = event.get("back")
         earlier = self._all.get((host, since))
         reason = str(event.get("why") or (earlier.why if earlier else ""))
         self._all[host, since] = Outage(host, since, None if back is None else float(back), reason)

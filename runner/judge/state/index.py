@@ -125,7 +125,17 @@ class JournalIndex(Timeline):
 
         Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
         """
-        # Drop the process samples of each node from the time at which it became unobservable.
+        self._drop_unobservable_samples()
+        self._end_unobservable_heartbeats()
+        problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
+        self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
+        for replies in self.replies.values():
+            replies.until = self.closed
+        workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
+        workload_writes.excuse(self.loads, self.line, self.header, self.life, self.ready_times)
+
+    def _drop_unobservable_samples(self) -> None:
+        """Note when each lost node became unobservable, and drop its process samples from then on."""
         for node in self.nodes:
             outage_starts = [outage.since for outage in self.outages if outage.host == node.host]
             lost_at = self.unfollowed.since(node.name)
@@ -137,26 +147,15 @@ class JournalIndex(Timeline):
                 self.sampled_processes[node.name].until = since
             between = self._extra_samples.get(node.name, [])
             between[:] = [sample for sample in between if sample.t < since]
-        # The heartbeats of a pair are unknown from the time at which either node became unobservable.
+
+    def _end_unobservable_heartbeats(self) -> None:
+        """Mark the heartbeats of each pair as unknown from when either node became unobservable."""
         for item in (*self.beats.items(), *self.port_beats.items()):
             (a, b, *_), beats = item
-            since = min(
-                (
-                    self.unobservable_since[pair_node]
-                    for pair_node in (a, b)
-                    if pair_node in self.unobservable_since
-                ),
-                default=None,
-            )
-            if since is not None:
+            lost_at = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
+            if lost_at:
+                since = min(lost_at)
                 beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
-
-        problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
-        self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
-        for replies in self.replies.values():
-            replies.until = self.closed
-        workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
-        workload_writes.excuse(self.loads, self.line, self.header, self.life, self.ready_times)
 
     def waits_for_no_node(self) -> bool:
         """Check that no restarted node still has to confirm its version.
@@ -260,9 +259,8 @@ class JournalIndex(Timeline):
             return  # Reachability was derived from heartbeats, which already count as evidence.
         if event.get("reach"):
             self._last_reach = as_reach(event["reach"])
-        if self._last_reach is not None and (
-            not self.reachability_scans or self.reachability_scans[-1][0] != scan_time
-        ):
+        previous_scan_time, _ = self.reachability_scans[-1] if self.reachability_scans else (None, None)
+        if self._last_reach is not None and scan_time != previous_scan_time:
             self.reachability_scans.append((scan_time, self._last_reach))
 
     def _record_processes(self, t: float, event: SampleEvent) -> None:
@@ -273,7 +271,9 @@ class JournalIndex(Timeline):
                 times.append(t)
         # A sample lists only the nodes whose process state or start time changed.
         changed = states.keys() | start_times.keys()
-        for node in self.nodes if changed else ():
+        if not changed:
+            return
+        for node in self.nodes:
             if node.name not in changed or event.get("host") not in (None, node.host):
                 continue
             samples = self.sampled_processes.get(node.name)

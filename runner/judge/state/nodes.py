@@ -64,7 +64,8 @@ class ParsedEntry(NamedTuple):
             changed = {**removed, **(changed or NOTHING)}
         facts = {**before, **changed} if changed else before
         reason = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
-        clock_error, requested = facts.get("clock_error"), entry.get("observed") or NOTHING
+        clock_error = facts.get("clock_error")
+        requested = entry.get("observed") or NOTHING
         toggled = [
             name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
         ]
@@ -77,6 +78,10 @@ class ParsedEntry(NamedTuple):
                 requested = {**requested, "height": requested["head"]}
         # A routine entry only updates values, so that ``apply_sample`` can take its fast path.
         is_routine = (changed or points) and reason is None and not (toggled or requested)
+        clock_error = clock_error if isinstance(clock_error, NUMBERS) else None
+        routine_up_to = -inf
+        if is_routine:
+            routine_up_to = inf if clock_error is None else clock_error + STALE_S
         return cls(
             facts,
             changed or NOTHING,
@@ -85,9 +90,9 @@ class ParsedEntry(NamedTuple):
             entry.get("answers", ...),
             reason,
             entry.get("response", "none"),
-            clock_error if isinstance(clock_error, NUMBERS) else None,
+            clock_error,
             requested,
-            (clock_error + STALE_S if isinstance(clock_error, NUMBERS) else inf) if is_routine else -inf,
+            routine_up_to,
             toggled,
             "confirmed" in entry,
             entry.get("fact_errors"),
@@ -126,7 +131,7 @@ class NodeTracker:
         self._commanded_out: set[str] = set()
         self._grace_used_s: dict[str, float] = {}
         """The start-up grace that each node has used without responding."""
-        self._away: set[str] = set()
+        self._not_running: set[str] = set()
         """Nodes that were down, paused or still starting at the latest sample."""
         self._wiped: dict[str, float] = {}
         """Node → when a fault wiped its disk, until its first response after that."""
@@ -220,7 +225,9 @@ class NodeTracker:
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
         """Apply a sample, which contains only changes, and return the view of every node."""
-        t, entries, is_key_frame = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
+        t = float(event["t"])
+        entries = event.get("nodes") or {}
+        is_key_frame = bool(event.get("key"))
         commanded = self._commanded_status(t)
         self._just_restarted = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
         states = self._line.states(t - STALE_S / 2, self._horizon(t))
@@ -233,9 +240,9 @@ class NodeTracker:
             or self._commanded_out
             or self._starting
             or self._unready
-            or self._away
+            or self._not_running
+            or self._grace.judged
         )
-        has_transitions = has_transitions or bool(self._grace.judged)
         views: dict[str, NodeView] = {}
         changes: list[Change] = []
         cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
@@ -284,8 +291,8 @@ class NodeTracker:
         """Update a node's view with its commanded status and readiness."""
         name = view.name
         status = self._status(name, t, commanded, view)
-        # Open or close the node's downtime. ``_away`` has the nodes that were not running at the last sample.
-        if status != "running" or name in self._away:
+        # Open or close the node's downtime.
+        if status != "running" or name in self._not_running:
             self._note_down(name, t, status)
         unready = self._unready.get(name)
         grace = self._grace.state(name, t) if status == "running" else "none"
@@ -322,10 +329,8 @@ class NodeTracker:
                 age_s = self._response_age_s(t, name, offset, clocks)
                 if age_s > STALE_S:
                     # A stale response proves nothing about the node's current state.
-                    answers, reason = (
-                        None,
-                        f"its response is {age_s:.0f} s old, or its clock is that far behind",
-                    )
+                    answers = None
+                    reason = f"its response is {age_s:.0f} s old, or its clock is that far behind"
         if answers is not old.answers:
             self._record_node_visibility(t, name, answers)
         response = old.response if parsed.why is None else parsed.response
@@ -486,8 +491,8 @@ class NodeTracker:
         """Open or close the node's interval of downtime when its status changes."""
         spans = self._memory.down.setdefault(node, [])
         if status == "running":
-            self._away.discard(node)
+            self._not_running.discard(node)
             spans[-1] = (spans[-1][0], t)
-        elif node not in self._away:
-            self._away.add(node)
+        elif node not in self._not_running:
+            self._not_running.add(node)
             spans.append((t, None))

@@ -40,16 +40,9 @@ class ReportedGraphTracker:
         self._learn_ids(nodes.values(), live)
         for name in names:
             if (graph := self._graph(name, live)) != (old := self._graphs.get(name)):
-                # Find the pairs in which ``a`` lists ``b``, but ``b`` has a list without ``a``, and keep
-                # since when.
-                lists, one_sided_since = graph.lists, old.one_sided if old else {}
-                one_sided_pairs = (
-                    (a, b) for a, peers in lists.items() for b in peers if a not in lists.get(b, (a,))
-                )
-                graph = replace(
-                    graph, one_sided={pair: one_sided_since.get(pair, t) for pair in one_sided_pairs}
-                )
-                self._graphs = {**self._graphs, name: graph}
+                one_sided_since = old.one_sided if old else {}
+                one_sided = {pair: one_sided_since.get(pair, t) for pair in _one_sided_pairs(graph)}
+                self._graphs = {**self._graphs, name: replace(graph, one_sided=one_sided)}
         return self._graphs
 
     def _learn_ids(self, nodes: Iterable[NodeView], live: list[NodeView]) -> None:
@@ -103,3 +96,9 @@ class ReportedGraphTracker:
         if peers:
             self._matched.add(graph)
         return frozenset(peers - self._roster.helpers)
+
+
+def _one_sided_pairs(graph: ReportedGraph) -> list[tuple[str, str]]:
+    """Return the pairs (a, b) in which ``a`` lists ``b``, but ``b`` has a list without ``a``."""
+    lists = graph.lists
+    return [(a, b) for a, peers in lists.items() for b in peers if b in lists and a not in lists[b]]

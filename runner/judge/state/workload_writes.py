@@ -67,7 +67,9 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
 
 def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
     """Record the requests and outcomes in a ``load`` event."""
-    load, t, late_s = loads[event["load"]], float(event["t"]), float(event.get("late_s") or 0.0)
+    load = loads[event["load"]]
+    t = float(event["t"])
+    late_s = float(event.get("late_s") or 0.0)
     if (busy := event.get("busy")) is not None:
         load.busy.append((t, float(busy)))
     for node, report in event["nodes"].items():
