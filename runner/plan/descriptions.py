@@ -49,20 +49,20 @@ def describe_fault(fault: Fault) -> str:
     """Describe a fault and its explicitly set fields."""
     if headline := fault.plan_headline(format_names):
         return headline
-    fields = _explicit_fields(fault)
-    # The main field (``short``) is shown without its name, unless the fault has its own schedule.
-    parts = [
-        _format_value(getattr(fault, name))
-        if name == fault.short and not fault.timed
-        else f"{type(fault).model_fields[name].alias or name}: {_format_value(getattr(fault, name))}"
-        for name in fields
-    ]
+    parts = []
+    for name in _explicit_fields(fault):
+        value = _format_value(getattr(fault, name))
+        # The main field (``short``) is shown without its name, unless the fault has its own schedule.
+        if name == fault.short and not fault.timed:
+            parts.append(value)
+        else:
+            parts.append(f"{type(fault).model_fields[name].alias or name}: {value}")
     if isinstance(fault, Targets) and not fault.selects_link_sets():
         targets = describe(
             Targets(**{field_name: getattr(fault, field_name) for field_name in Targets.model_fields})
         )
         targets = "all nodes" if targets == "nodes" else targets
-        parts.append(f"on {targets}" if not targets.startswith("{") else targets)
+        parts.append(targets if targets.startswith("{") else f"on {targets}")
     return f"{fault.kind} " + ", ".join(parts)
 
 

@@ -16,7 +16,7 @@ from runner.plan import planner as planning
 from runner.plan.dependencies import step_dependencies
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario import Problem, load
-from runner.scenario.model import Limits, Scenario
+from runner.scenario.model import Limits, Scenario, Step
 
 
 class InvalidStep(ValueError):
@@ -122,10 +122,8 @@ def with_actual_durations(plan: Plan) -> Scenario:
     if not healed:
         return plan.scenario
     for occurrence in healed:
-        step, units = plan.steps[occurrence.step], plan.scenario.network.units
-        min_s = step.flap.every if step.flap else step.onset.over if step.onset else Duration(0)
-        # A valid step outlasts its first flap and its onset.
-        lasted_s = max(plan.finished[occurrence.name] - occurrence.start_s, min_s.seconds(units) + 0.001)
+        min_s = _min_duration(plan.steps[occurrence.step]).seconds(plan.scenario.network.units)
+        lasted_s = max(plan.finished[occurrence.name] - occurrence.start_s, min_s + 0.001)
         steps[occurrence.step]["for"] = f"{lasted_s:.3f}s"
     return load_document({**plan.scenario.resolved, "timeline": [*steps.values()]}, plan.scenario.file)
 
@@ -230,6 +228,13 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     )
 
 
+def _min_duration(step: Step) -> Duration:
+    """Return the duration that a valid step must outlast: its first flap, or its onset."""
+    if step.flap:
+        return step.flap.every
+    return step.onset.over if step.onset else Duration(0)
+
+
 def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     has_lasting_effect = (
@@ -237,13 +242,9 @@ def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
         or "started" in occurrence.fault.claims()
         or any(span.end_s is None for span in occurrence.spans)
     )
-    return not (
-        has_lasting_effect
-        or occurrence.pending
-        or occurrence.awaited
-        or occurrence.end_s is None
-        or occurrence.end_s > at_s
-    )
+    if has_lasting_effect or occurrence.pending or occurrence.awaited:
+        return False
+    return occurrence.end_s is not None and occurrence.end_s <= at_s
 
 
 def _raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:

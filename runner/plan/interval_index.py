@@ -36,9 +36,11 @@ class IntervalIndex(Generic[Item]):
             # Start one cell earlier, because an item may extend from there into the range.
             low, high = first_s // width - 1, last_s // width
             is_narrow = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
-            for cell in (low + i for i in range(int(high - low) + 1)) if is_narrow else cells:
-                # An entry is (insertion index, start, end, item).
+            candidates = (low + i for i in range(int(high - low) + 1)) if is_narrow else cells
+            for cell in candidates:
                 overlapping += [
-                    entry for entry in cells.get(cell, ()) if entry[1] <= last_s and entry[2] >= first_s
+                    (position, item)
+                    for position, start_s, end_s, item in cells.get(cell, ())
+                    if start_s <= last_s and end_s >= first_s
                 ]
-        return [entry[3] for entry in sorted(overlapping, key=itemgetter(0))]
+        return [item for _, item in sorted(overlapping, key=itemgetter(0))]

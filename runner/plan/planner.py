@@ -247,7 +247,8 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
         if name in state.plan.withdrawn:
             break
-        at_s = spans.round_time(start + number * every_s)
+        nominal_s = spans.round_time(start + number * every_s)
+        at_s = nominal_s
         # Repeats reuse the first occurrence's targets, except with ``redraw`` or a self-scheduled fault.
         needs_new_targets = (
             number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
@@ -264,7 +265,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             at_s = max(at_s, previous.end_s)
         # A later occurrence may have been given its start at run time.
         at_s = state.plan.activated.get(name, at_s) if planned else at_s
-        is_late = at_s > spans.round_time(start + number * every_s)
+        is_late = at_s > nominal_s
         try:
             chosen = (
                 _choose_targets(step, name, number, at_s, state, planned)
@@ -414,8 +415,9 @@ def _schedule_occurrence(
         schedule = spans.schedule_own_spans(timing, step.fault.moments(chosen))
     else:
         schedule = spans.expand_units(spans.schedule_spans(timing, unit_names), unit_groups)
-    # The end of an activity (``beside``) is only known once it has finished.
+    # The end of an activity (``beside``) is only known once it has finished. Until then, use its start.
     end_s = plan.finished.get(name) if step.fault.beside else schedule.end_s
+    is_awaited = step.fault.beside and end_s is None
     return PlannedOccurrence(
         step=step.name,
         name=name,
@@ -424,10 +426,10 @@ def _schedule_occurrence(
         chosen=chosen,
         spans=schedule.spans,
         start_s=at_s,
-        end_s=at_s if step.fault.beside and end_s is None else end_s,
+        end_s=at_s if is_awaited else end_s,
         heals_s=schedule.heals_s,
         pending=schedule.pending,
-        awaited=step.fault.beside and end_s is None,
+        awaited=is_awaited,
     )
 
 
@@ -444,13 +446,13 @@ def _check_timing(step: Step, timing: spans.Timing) -> None:
         raise times.TimeError(
             f"'{step.kind}' has its own schedule, so it does not accept 'roll', 'onset', 'heal' or 'flap'"
         )
-    # ``flap`` is (period, active time per period).
     if flap is not None:
+        period_s, active_s = flap
         if duration_s is None:
             raise times.TimeError("'flap' needs a finite duration in 'for'")
-        if not 0 < flap[1] <= flap[0]:
+        if not 0 < active_s <= period_s:
             raise times.TimeError(
-                f"'flap' cannot be active for {flap[1]:g}s of every {flap[0]:g}s: its 'for' must be above"
+                f"'flap' cannot be active for {active_s:g}s of every {period_s:g}s: its 'for' must be above"
                 " zero and at most its 'every'"
             )
         if onset or timing.heal or step.roll:

@@ -121,7 +121,8 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
     occurrence. An early heal drops the later times, except those at the planned end, which move to the actual
     end.
     """
-    start, duration_s = timing.start_s, _actual_duration(timing)
+    start = timing.start_s
+    duration_s = _actual_duration(timing)
     intervals: list[tuple[float, float | None, Unit]] = []
     for unit, start_offset, end_offset in moments:
         since, until = (
@@ -150,7 +151,8 @@ def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     """Lay out the spans of a rolling, gradual or flapping fault, or else a single span for all units."""
     if timing.roll_every_s is not None or timing.roll_next:
         return _rolling_spans(timing, units)
-    start, duration_s = timing.start_s, _actual_duration(timing)
+    start = timing.start_s
+    duration_s = _actual_duration(timing)
     if timing.onset is not None or timing.heal is not None:
         return _gradual_spans(timing, units, duration_s)
     end = None if duration_s is None else round_time(start + duration_s)
@@ -229,7 +231,8 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     pending = tuple(batches[len(starts) :])
     if timing.stop_s is not None:
         # An early heal drops all batches that have not started by then.
-        starts, pending = [start_s for start_s in starts if start_s < timing.stop_s], ()
+        starts = [start_s for start_s in starts if start_s < timing.stop_s]
+        pending = ()
     spans = []
     for start, batch in zip(starts, batches, strict=False):
         end = None if timing.lasting_s is None else round_time(start + timing.lasting_s)
@@ -238,7 +241,7 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
         spans.append(Span(start, end, frozenset(batch)))
     ends = [span.end_s for span in spans if span.end_s is not None]
     # The occurrence ends with its last span, and never if any span has no end.
-    end_s = (max(ends) if ends else timing.start_s) if len(ends) == len(spans) else None
+    end_s = max(ends, default=timing.start_s) if len(ends) == len(spans) else None
     return SpanSchedule(tuple(spans), end_s, end_s, pending)
 
 

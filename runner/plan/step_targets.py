@@ -17,7 +17,10 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
     def __init__(
         self, steps: Collection[str], occurrences: OccurrenceIndex, asking: str, at_s: float
     ) -> None:
-        self._steps, self._occurrences, self._requester, self._at_s = steps, occurrences, asking, at_s
+        self._steps = steps
+        self._occurrences = occurrences
+        self._requester = asking
+        self._at_s = at_s
 
     def __contains__(self, word: object) -> bool:
         step = word.partition(".")[0] if isinstance(word, str) else self._requester

@@ -54,11 +54,8 @@ def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWind
         ]
     if expectation.of == "faults":
         ends = [occurrence.end_s for occurrence in plan.occurrences if occurrence.end_s is not None]
-        if (
-            not ends
-            or plan.open_steps
-            or any(occurrence.pending or occurrence.awaited for occurrence in plan.occurrences)
-        ):
+        has_unknown_end = any(occurrence.pending or occurrence.awaited for occurrence in plan.occurrences)
+        if not ends or plan.open_steps or has_unknown_end:
             return []
         return [window("", 0.0, max(ends))]
     return [

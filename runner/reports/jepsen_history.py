@@ -51,7 +51,8 @@ def _with_processes(operations: Iterable[Operation]) -> Iterator[tuple[int, Oper
     unused = count()
     for operation in sorted(operations, key=lambda operation: operation.start):
         while busy and busy[0][0] < operation.start:
-            heappush(free, heappop(busy)[1])
+            _, released = heappop(busy)
+            heappush(free, released)
         process = heappop(free) if free else next(unused)
         if operation.outcome != UNKNOWN or operation.kind == READ:
             heappush(busy, (operation.end, process))

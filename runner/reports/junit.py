@@ -114,12 +114,10 @@ def _expectation_case(suite: str, row: Mapping[str, Any]) -> ET.Element:
 def _fault_case(suite: str, row: Mapping[str, Any]) -> ET.Element:
     """Build a fault's case. An unverified or unhealed fault is an ``error``, never a ``failure``."""
     problems = []
-    if row.get("effective") is not True:
-        problems.append(
-            "the fault did not take effect"
-            if row.get("effective") is False
-            else "the fault's effect was not verified"
-        )
+    if row.get("effective") is False:
+        problems.append("the fault did not take effect")
+    elif row.get("effective") is not True:
+        problems.append("the fault's effect was not verified")
     if row.get("healed") is False:
         problems.append("the fault was not healed")
     elif row.get("healed") is None and not row.get("permanent"):

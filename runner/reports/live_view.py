@@ -146,12 +146,10 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     components = scene.components()
     if components is not None:
         sizes = " + ".join(str(scene.participants.count(component)) for component in components[:8])
-        sizes += (" + …" if len(components) > 8 else "") + (" participants" * scene.participants.declared)
-        lines.append(
-            f" components  {len(components)} ({sizes})"
-            if len(components) > 1
-            else f" components  {len(components)}"
-        )
+        sizes += " + …" if len(components) > 8 else ""
+        sizes += " participants" if scene.participants.declared else ""
+        detail = f" ({sizes})" if len(components) > 1 else ""
+        lines.append(f" components  {len(components)}{detail}")
     heights = [
         facts["height"] for facts in scene.facts.values() if isinstance(facts.get("height"), int | float)
     ]

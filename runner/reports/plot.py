@@ -184,7 +184,8 @@ def _cell(group: Group, metric: Metric | None, x_value: str) -> Cell | None:
     if metric is not None:
         estimate = estimates(group).get(metric)
         return _estimate_cell(estimate, x_value) if estimate else None
-    conclusive, interval = group["held"] + group["violated"], group["holds"]
+    conclusive = group["held"] + group["violated"]
+    interval = group["holds"]
     if not conclusive:
         return None
     return Cell(x_value, 100 * group["held"] / conclusive, 100 * interval["low"], 100 * interval["high"])
@@ -224,15 +225,11 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
         metric.quantity.censored for metric, estimate in measured if estimate["censored"]
     ):
         lines.append(f"Open triangles: {', or '.join(censored)}")
-    trial_counts = sorted(
-        {group["held"] + group["violated"] for group in groups}
-        | {estimate["trials"] for _, estimate in measured}
-    )
-    trial_range = (
-        f"{trial_counts[0]}" if len(trial_counts) == 1 else f"{trial_counts[0]} to {trial_counts[-1]}"
-    )
     lines.append(
-        f"{trial_range} trials for each value" if trial_counts != [1] else "One trial for each value"
+        _describe_trial_counts(
+            {group["held"] + group["violated"] for group in groups}
+            | {estimate["trials"] for _, estimate in measured}
+        )
     )
     if inconclusive := sum(group["inconclusive"] for group in groups):
         lines.append(f"Inconclusive trials: {inconclusive}")
@@ -243,12 +240,21 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     return ". ".join([*lines, *precision_notes(groups, metrics)]) + "."
 
 
+def _describe_trial_counts(counts: set[int]) -> str:
+    """State the number of trials behind each plotted value, or its range."""
+    if counts == {1}:
+        return "One trial for each value"
+    fewest, most = min(counts), max(counts)
+    trial_range = f"{fewest}" if fewest == most else f"{fewest} to {most}"
+    return f"{trial_range} trials for each value"
+
+
 def _document(figure: _Figure, caption: str, name: str) -> str:
     """Draw a figure's legend, panels and caption, and return the SVG document."""
     # ``over`` is the x-axis parameter. Many categories widen the panel, by ``CATEGORY`` each.
-    panel_width = max(
-        WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0
-    )
+    panel_width = WIDTH
+    if not figure.over.is_number:
+        panel_width = max(WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts))
     lines = _panel_lines(figure.rows, is_narrow=panel_width == WIDTH)
     width = panel_width * max(map(len, lines), default=1)
     rotate_labels, label_height = _x_label_layout(figure.over, panel_width)
@@ -284,7 +290,9 @@ def _x_label_layout(x_factor: Factor, panel_width: float) -> tuple[bool, float]:
 
 def _legend(drawing: Drawing, names: Sequence[str], width: float) -> float:
     """Draw the legend; return the y coordinate at which the panels start."""
-    x, y = LEFT, 12.0 if names else 0.0
+    if not names:
+        return 0.0
+    x, y = LEFT, 12.0
     for style, name in enumerate(names):
         # An entry is a marker and a name. If it does not fit, start a new line.
         entry_width = 20 + len(name) * CHAR_WIDTH
@@ -293,7 +301,7 @@ def _legend(drawing: Drawing, names: Sequence[str], width: float) -> float:
         drawing.mark(x + 4, y - 3.5, style)
         drawing.text(x + 12, y, name, "start")
         x += entry_width
-    return y + 4 if names else 0.0
+    return y + 4
 
 
 def _panel_lines(rows: Sequence[Row], *, is_narrow: bool) -> list[Sequence[tuple[Row, Panel]]]:

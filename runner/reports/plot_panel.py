@@ -132,7 +132,8 @@ def draw(
 
     The x axis is at ``bottom``. ``turn`` rotates its labels.
     """
-    left, frame_top = x + LEFT, y + TOP if panel.title else y + 6
+    left = x + LEFT
+    frame_top = y + TOP if panel.title else y + 6
     # Censored trials get a strip above the y scale. ``row.top`` is a fixed axis maximum, if any.
     top = frame_top + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)

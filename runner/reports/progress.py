@@ -131,7 +131,8 @@ class ProgressReporter:
     def _on_progress(self, event: Event) -> list[ProgressLine]:
         """Print the engine's progress message, and remember what the steady state still awaits."""
         if event.get("awaited"):
-            self._awaited, self._quiet_until = str(event["awaited"]), self.scene.now + SETUP_EVERY_S
+            self._awaited = str(event["awaited"])
+            self._quiet_until = self.scene.now + SETUP_EVERY_S
         return [self._line(str(event.get("text", "")))]
 
     def _on_link(self, event: Event) -> list[ProgressLine]:
@@ -388,32 +389,35 @@ class ProgressReporter:
             for node, answers in self.scene.answers.items()
             if answers is False and self.scene.status(node) == "running"
         }
-        # ``zero`` is the start of the timeline, and None until the steady state is reached.
-        if self.scene.zero is None:
-            responding = sum(responds is True for responds in self.scene.answers.values())
-            total = len(self.scene.names)
-            first_silent = next(
-                (
-                    node
-                    for node in self.scene.names
-                    if node in silent and self.scene.failure_reasons.get(node)
-                ),
-                None,
+        if self.scene.zero is None:  # The timeline starts only with the steady state.
+            return self._steady_state_lines(silent)
+        return self._responsiveness_lines(silent)
+
+    def _steady_state_lines(self, silent: set[str]) -> list[ProgressLine]:
+        """Report what the steady state still lacks. ``silent`` nodes are running but not responding."""
+        responding = sum(responds is True for responds in self.scene.answers.values())
+        total = len(self.scene.names)
+        first_silent = next(
+            (node for node in self.scene.names if node in silent and self.scene.failure_reasons.get(node)),
+            None,
+        )
+        silence = f" ({first_silent}: {self.scene.failure_reasons[first_silent]})" if first_silent else ""
+        missing = f"{responding} of {count(total, 'node')} responding{silence}"
+        if responding == total and self._awaited:  # the engine announces each new reason
+            return []
+        if responding == total and self.scene.standing:
+            unmet_reasons = [str(row["reason"]) for row in self.scene.standing if row["answer"] != "held"]
+            missing = (
+                "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
             )
-            silence = f" ({first_silent}: {self.scene.failure_reasons[first_silent]})" if first_silent else ""
-            missing = f"{responding} of {count(total, 'node')} responding{silence}"
-            if responding == total and self._awaited:  # the engine announces each new reason
-                return []
-            if responding == total and self.scene.standing:
-                unmet_reasons = [str(row["reason"]) for row in self.scene.standing if row["answer"] != "held"]
-                missing = (
-                    "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
-                )
-            if missing == self._reported.get("waiting"):
-                return []
-            if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
-                self._reported["waiting"] = missing
-            return lines
+        if missing == self._reported.get("waiting"):
+            return []
+        if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
+            self._reported["waiting"] = missing
+        return lines
+
+    def _responsiveness_lines(self, silent: set[str]) -> list[ProgressLine]:
+        """Report the nodes that have stopped or resumed responding. ``silent`` ones do not respond now."""
         newly_silent = [node for node in self.scene.names if node in silent - self._silent]
         recovered = [
             node

@@ -89,11 +89,12 @@ class Metric(NamedTuple):
 
         The subject (``of``) is named for a recovery, or if ``among`` has this quantity for another subject.
         """
-        subject = (
-            f"of {self.of}" if any(other.name == self.name and other.of != self.of for other in among) else ""
-        )
         if self.name == "recovery" and self.of:
             subject = self.of if self.of.startswith("after ") else f"of {self.of}"
+        elif any(other.name == self.name and other.of != self.of for other in among):
+            subject = f"of {self.of}"
+        else:
+            subject = ""
         unit = f"({self.quantity.unit})" if self.quantity.unit else ""
         return clean(" ".join(filter(None, (self.quantity.label, subject, PHASES.get(self.phase), unit))))
 

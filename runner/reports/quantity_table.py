@@ -18,7 +18,8 @@ _TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "c
 
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     """Format a group's estimate, matching ``HEADING``."""
-    estimate, conclusive = estimates(group).get(metric), group["held"] + group["violated"]
+    estimate = estimates(group).get(metric)
+    conclusive = group["held"] + group["violated"]
     measured = estimate["trials"] if estimate else 0
     trials = str(measured) if measured == conclusive else f"{measured} of {conclusive}"
     trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""

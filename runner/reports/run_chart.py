@@ -31,7 +31,7 @@ class _Series:
 
     components: _Curve = field(default_factory=list)
     """Components of the graph of live connections."""
-    reached: _Curve = field(default_factory=list)
+    reachable: _Curve = field(default_factory=list)
     """Components of the reachability graph."""
     heights: dict[str, _Curve] = field(default_factory=dict)
     end_s: float = 0.0
@@ -53,7 +53,7 @@ def render_run_chart(events: Iterable[Mapping[str, Any]], verdict: Mapping[str, 
     _draw_heading(canvas, verdict)
     _draw_faults(canvas, faults)
     _draw_plot(canvas, "components (connected)", _components_drawer(series.components, series.end_s))
-    _draw_plot(canvas, "components (reachable)", _components_drawer(series.reached, series.end_s))
+    _draw_plot(canvas, "components (reachable)", _components_drawer(series.reachable, series.end_s))
     _draw_plot(canvas, "height", _heights_drawer(series))
     _draw_expectations(canvas, expectations, faults)
     canvas.axis()
@@ -68,7 +68,9 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
     """Extract the time series from the journal, with times relative to the steady state."""
     all_events = list(events)
     zero = next((float(event["zero"]) for event in all_events if event["event"] == "steady"), 0.0)
-    state, series, reach = RunState(), _Series(), None
+    state = RunState()
+    series = _Series()
+    reach = None
     for event in all_events:
         state.feed(event)
         time_s = state.now - zero
@@ -77,7 +79,7 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
             # The last observed reachability applies until an event brings a new one.
             reach = event.get("reach") or reach
             if reach:
-                _append_change(series.reached, time_s, _reachable(state, as_reach(reach)))
+                _append_change(series.reachable, time_s, _reachable(state, as_reach(reach)))
         if event["event"] == "sample":
             for name, view in event.get("nodes", {}).items():
                 height = (view.get("facts") or {}).get("height")
@@ -85,7 +87,8 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
                     series.heights.setdefault(name, []).append((time_s, float(height)))
         if event["event"] in ("sample", "heal"):
             series.end_s = max(series.end_s, time_s)
-    series.components, series.reached = _clip_to_chart(series.components), _clip_to_chart(series.reached)
+    series.components = _clip_to_chart(series.components)
+    series.reachable = _clip_to_chart(series.reachable)
     series.heights = {name: _clip_to_chart(curve) for name, curve in series.heights.items()}
     return series
 
@@ -190,7 +193,9 @@ def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
     if not curve:
         return None
     maximum = max(components for _, components in curve)
-    steps = [*curve, (end_s, curve[-1][1])]
+    _, first_level = curve[0]
+    _, last_level = curve[-1]
+    steps = [*curve, (end_s, last_level)]
 
     def draw(canvas: Canvas, top: float) -> str:
         def y(value: float) -> float:
@@ -199,7 +204,8 @@ def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
             fraction = (value - 1) / max(maximum - 1, 1)
             return top + top_margin + (PLOT - top_margin - bottom_margin) * (1 - fraction)
 
-        points, level = [], steps[0][1]
+        points = []
+        level = first_level
         for time_s, value in steps:
             points += [(canvas.x(time_s), y(level)), (canvas.x(time_s), y(value))]
             level = value
@@ -298,7 +304,8 @@ def _draw_expectations(
             kind=f"window {tone}",
             title=f"{row['name']}: {row.get('verdict')}: {row.get('reason')}",
         )
-        recovery, label, marker_s = row.get("recovery_s"), str(row.get("verdict")), start
+        recovery = row.get("recovery_s")
+        label, marker_s = str(row.get("verdict")), start
         if recovery is not None and row.get("phase") == "after":
             label, marker_s = f"recovered after {format_duration(recovery)}", start + recovery
             canvas.bar(marker_s, marker_s, y=canvas.y + 3, height=15, kind=tone)
@@ -321,7 +328,8 @@ def window(
     """
     if bounds := row.get("window_s"):
         return bounds[0], min(bounds[1], end_s)
-    phase, fault_name = row.get("phase"), row.get("of") or ""
+    phase = row.get("phase")
+    fault_name = row.get("of") or ""
     if phase == "before":
         return start_s, 0.0
     if phase == "always":

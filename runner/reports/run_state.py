@@ -208,7 +208,8 @@ class RunState:
         at = float(event.get("at", event["t"]))
         if at < self._state_since:  # a slow change, which a later one has replaced
             return
-        self.state, self._state_since = event.get("state") or {}, at
+        self.state = event.get("state") or {}
+        self._state_since = at
         self.cuts = Cuts.read(self.state.get("cuts"))
         self._components = None
 

@@ -236,20 +236,22 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
         heal_cell = (format_timestamp(healed_s), "green") if row["healed"] else ("NOT HEALED", "red")
     if row.get("kind") in ("activity", "request") and is_effective is None and intervals:
         # An activity's effects are unknown, so its end does not count as a heal.
-        effect_cell, heal_cell = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
+        effect_cell = ("failed" if row.get("healed") else "unfinished", "yellow")
+        heal_cell = ("–", "dim")
     return effect_cell, heal_cell
 
 
 def _fault_line(row: Mapping[str, Any], label: str, label_width: int, paint: Paint) -> str:
     """Format a fault's table row: targets, verified start, verified heal and longest injection lag."""
-    intervals, (effect_cell, heal_cell) = row.get("intervals", ()), evidence_cells(row)
+    intervals = row.get("intervals", ())
+    (effect_text, effect_colour), (heal_text, heal_colour) = evidence_cells(row)
     # ``leaked_s`` is the injection lag: the time for which the fault should have been active but was not.
     lags = [interval["leaked_s"] for interval in intervals if interval.get("leaked_s") is not None]
     targets = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
     repeats = f" ×{len(intervals)}" if len(intervals) > 1 else ""
     return (
-        f"  {label:<{label_width}}  {targets:>8}  {paint(f'{effect_cell[0]:<13}', effect_cell[1])} "
-        f"{paint(f'{heal_cell[0] + repeats:<13}', heal_cell[1])} "
+        f"  {label:<{label_width}}  {targets:>8}  {paint(f'{effect_text:<13}', effect_colour)} "
+        f"{paint(f'{heal_text + repeats:<13}', heal_colour)} "
         f"{format_duration(max(lags, default=None)):>13}"
     )
 
@@ -293,7 +295,9 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
             return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
         # If the median and the maximum read the same, show that duration once, without its label.
         distinct = {part.split(" ", 1)[1] for part in parts}
-        return distinct.pop() if len(distinct) == 1 else " / ".join(parts) or "–"
+        if len(distinct) == 1:
+            return distinct.pop()
+        return " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
 
 
@@ -382,7 +386,7 @@ def runs_table(
     and reason.
     """
     paint = paint or Paint()
-    label_width = min(max(len("run"), *(len(clean(item[0])) for item in verdicts)), 36)
+    label_width = min(max(len("run"), *(len(clean(label)) for label, *_ in verdicts)), 36)
     lines = [
         paint(f"  {'run':<{label_width}}  {'verdict':<12}  {'recovered':>10}  {'seed':>10}  exit", "dim")
     ]
@@ -401,7 +405,7 @@ def runs_table(
             lines += [f"      {part}" for part in wrap(f"{prefix}{reason}", 74)]
         for text in incident_lines(verdict or {}):
             lines += [f"      {part}" for part in wrap(f"warning: {text}", 74)]
-    lines += ["", "  " + counts([item[1] for item in verdicts])]
+    lines += ["", "  " + counts([verdict for _, verdict, *_ in verdicts])]
     return "\n".join(lines) + "\n"
 
 

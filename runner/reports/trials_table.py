@@ -25,10 +25,8 @@ def render_text(
     # The fixed columns and the gaps take about 48 characters. The group's label (column 0) gets up to three
     # fifths of the rest, and the expectation's name (column 3) what remains, or up to 12 if that is more.
     free_width = width - 48 - held_width
-    label_width, natural_name_width = (
-        min(max(len(cells[column]) for cells in [HEADING, *table]), limit)
-        for column, limit in ((0, free_width * 3 // 5), (3, free_width))
-    )
+    label_width = min(max(len(cells[0]) for cells in [HEADING, *table]), free_width * 3 // 5)
+    natural_name_width = min(max(len(cells[3]) for cells in [HEADING, *table]), free_width)
     name_width = min(natural_name_width, max(free_width - label_width, 12))
 
     def format_row(row: Sequence[str]) -> str:
@@ -50,7 +48,9 @@ def render_text(
             *unread[: MAX_SKIPPED - 1],
             f"… and {len(unread) - MAX_SKIPPED + 1} more; use --json to list all",
         ]
-    return "\n".join([*lines, *([""] if table and (footnotes or unread) else []), *footnotes, *unread]) + "\n"
+    if table and (footnotes or unread):
+        lines.append("")
+    return "\n".join([*lines, *footnotes, *unread]) + "\n"
 
 
 def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:

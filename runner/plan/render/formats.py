@@ -93,10 +93,11 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
         redrawn = step.repeat is not None and step.repeat.redraw
         for number, occurrence in enumerate(occurrences):
             prefix = f"{occurrence.name} " if step.repeat is not None else ""
-            times = descriptions.describe_duration(occurrence) + (
-                "; " + "; ".join(modifiers) if modifiers and len(occurrences) == 1 else ""
-            )
-            yield from _wrapped(prefix + "estimated: " * is_estimate + times, "      ", width)
+            prefix += "estimated: " if is_estimate else ""
+            times = descriptions.describe_duration(occurrence)
+            if modifiers and len(occurrences) == 1:
+                times += "; " + "; ".join(modifiers)
+            yield from _wrapped(prefix + times, "      ", width)
             if number == 0 or redrawn:
                 for line in descriptions.describe_targets(occurrence, plan):
                     yield from _wrapped(line, "      ", width)
@@ -233,10 +234,8 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
         else 0
     )
     for column in range(scale.columns):
-        column_start_s, column_end_s = (
-            column / scale.columns * scale.end_s,
-            (column + 1) / scale.columns * scale.end_s,
-        )
+        column_start_s = column / scale.columns * scale.end_s
+        column_end_s = (column + 1) / scale.columns * scale.end_s
         middle_s = (column_start_s + column_end_s) / 2
         overlapping = [
             span
@@ -244,8 +243,9 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
             if span.start_s < column_end_s
             and (span.end_s is None or span.end_s > column_start_s or span.start_s >= column_start_s)
         ]
+        has_start = any(column_start_s <= span.start_s < column_end_s for span in overlapping)
         if occurrence.fault.momentary:
-            if any(column_start_s <= span.start_s < column_end_s for span in overlapping):
+            if has_start:
                 bar[column] = "▲"
             continue
         active = [
@@ -256,7 +256,7 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
         active_count = sum(len(span.units) if span.units is not None else unit_count or 1 for span in active)
         if active_count:
             bar[column] = "█" if active_count >= max(unit_count, 1) else "▒"
-        elif overlapping and any(column_start_s <= span.start_s < column_end_s for span in overlapping):
+        elif has_start:
             bar[column] = "▌"
 
 

@@ -38,7 +38,8 @@ STYLE = (
 def svg(plan: Plan) -> str:
     """Render the plan as a self-contained SVG document with all text escaped."""
     estimated = estimate(plan)
-    plan, note = estimated.plan, "; ~ marks estimated times" if estimated.steps else ""
+    plan = estimated.plan
+    note = "; ~ marks estimated times" if estimated.steps else ""
     expectations = [
         (expectation.name, [window for window in occurrence_windows(plan, expectation) if not window.empty])
         for expectation in plan.scenario.expect
@@ -153,7 +154,9 @@ def _component_lane(plan: Plan, y: int, horizon: float, x_of: Columns) -> Iterat
     """Yield a box for each phase, coloured by whether the network is whole, split or without a quorum."""
     for phase in phases(plan):
         left, right = x_of(phase.start_s), x_of(horizon if phase.end_s is None else phase.end_s)
-        css_class = "none" if not phase.quorate else "whole" if len(phase.components) == 1 else "part"
+        css_class = "none"
+        if phase.quorate:
+            css_class = "whole" if len(phase.components) == 1 else "part"
         sizes = escape(descriptions.format_sizes(phase.components, plan.participants.count))
         quorum = "a quorum" if phase.quorate else "no quorum"
         yield (

@@ -53,7 +53,8 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
     acyclic: set[str] = set()
     for step in plan.scenario.timeline:
         # Follow the chain of steps that this one waits for. ``path`` is an ordered set of those visited.
-        path, name = {step.name: None}, waits_for.get(step.name)
+        path = {step.name: None}
+        name = waits_for.get(step.name)
         while name is not None and name not in path and name not in acyclic:
             path[name] = None
             name = waits_for.get(name)
@@ -207,7 +208,8 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
             occurrences += [occurrence] if nodes else []
         if plan.participants.count(disrupted) > peak[0]:
             peak = (plan.participants.count(disrupted), at, occurrences)
-    (count, at, occurrences), size = peak, plan.participants.count(members)
+    count, at, occurrences = peak
+    size = plan.participants.count(members)
     if count > limit * size + 1e-9:
         together = (
             " together with " + ", ".join(other.name for other in occurrences[:-1])

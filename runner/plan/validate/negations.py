@@ -24,7 +24,9 @@ def negation_warnings(plan: Plan) -> Iterator[str]:
             subject = leaf if isinstance(leaf, Is) else leaf.predicate
             selectors: tuple[str, ...] = vars(subject).get("of") or ()
             is_single = len(selectors) == 1 and (selectors[0] in nodes or _has_one_target(plan, selectors[0]))
-            if not is_single and "share" not in subject.model_fields_set and (name := _per_node_name(leaf)):
+            if is_single or "share" in subject.model_fields_set:
+                continue
+            if name := _per_node_name(leaf):
                 yield (
                     f"{expectation.name}: 'not: {name}' holds as soon as one node fails '{name}': for "
                     "every node, replace 'not' by 'share: none'; to keep the meaning, add 'share: all'"

@@ -156,7 +156,8 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
     """
     if reason := _no_op_skew(occurrence):
         return reason
-    is_no_op_alone, is_masked_by_cuts = True, "shaped" in occurrence.fault.claims()
+    is_no_op_alone = True
+    is_masked_by_cuts = "shaped" in occurrence.fault.claims()
     outlasts_step = any(span.end_s is None for span in occurrence.spans)
     for at in times[bisect_left(times, occurrence.start_s) :]:
         if occurrence.end_s is not None and at >= occurrence.end_s and not outlasts_step:
@@ -361,9 +362,8 @@ def _contradicts(
     if isinstance(leaf, Is):
         return _component_mismatch(leaf, phase)
     predicate = leaf.predicate
-    if predicate.name not in QUORUM_PREDICATES and (
-        predicate.name != "connected" or len(phase.components) < 2
-    ):
+    may_span_partition = predicate.name == "connected" and len(phase.components) >= 2
+    if predicate.name not in QUORUM_PREDICATES and not may_span_partition:
         return ""
     nodes = _running_targets(plan, predicate, phase, occurrence)
     if getattr(predicate, "share", "all") != "all" or not nodes:

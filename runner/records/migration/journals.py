@@ -53,7 +53,8 @@ def _changes(event: _Record, scans: ScanTimes) -> _Record:
     if kind == "sweep":  # a reachability scan
         return {"at": scans.record(event)}
     if kind == "sample":
-        scan_time, nodes = scans.record(event), event.get("nodes") or {}
+        scan_time = scans.record(event)
+        nodes = event.get("nodes") or {}
         # An entry has ``why``, the reason, if polling the node failed.
         failed_entries = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
         changes: dict[str, Any] = {}

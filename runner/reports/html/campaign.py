@@ -72,6 +72,12 @@ def render_runs_report(
         for name, recovery in group["recoveries"].items()
     }
     rows, ticks = dot_plots(times_by_name)
+    trial_rows = []
+    for trial in summary["trials"]:
+        parameters = ", ".join(f"{name} = {value}" for name, value in trial["values"].items())
+        label = _trial_label(trial["scenario"], parameters, trial)
+        link = Path(os.path.relpath(trial["folder"], folder)).as_posix()
+        trial_rows.append(_trial_row(trial, label, link))
     return render_page(
         "many.html",
         name=" ".join(dict.fromkeys(str(group["scenario"]) for group in groups)) or folder.name,
@@ -89,18 +95,7 @@ def render_runs_report(
         caption=plot.plot_caption(summary),
         tables=trials_table.quantity_tables(summary),
         table_heading=quantity_table.HEADING,
-        trials=[
-            _trial_row(
-                trial,
-                _trial_label(
-                    trial["scenario"],
-                    ", ".join(f"{name} = {value}" for name, value in trial["values"].items()),
-                    trial,
-                ),
-                Path(os.path.relpath(trial["folder"], folder)).as_posix(),
-            )
-            for trial in summary["trials"]
-        ],
+        trials=trial_rows,
     )
 
 

@@ -52,7 +52,8 @@ class LogClock:
             t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
         else:
             start_count = bisect_right(self.starts, (offset, inf))
-            earliest = max(self._latest, self.starts[start_count - 1][1] if start_count else 0.0)
+            _, started_at = self.starts[start_count - 1] if start_count else (0, 0.0)
+            earliest = max(self._latest, started_at)
             t = self._time_from_timestamp(line, earliest) or self._crash_time(offset, line) or earliest
         # A line is never dated before the previous one.
         self._latest = max(self._latest, t)

@@ -32,7 +32,9 @@ class NodeLogs:
     """The logs of one run. Pass the journal through ``observe`` before reading."""
 
     def __init__(self, folder: Path) -> None:
-        self._folder, self._growth, self._epoch = folder, read_log_times(folder), 0.0
+        self._folder = folder
+        self._growth = read_log_times(folder)
+        self._epoch = 0.0
         self._clocks: dict[str, LogClock] = {}
         self._quoted: dict[str, list[tuple[float, str]]] = defaultdict(list)
         self.partial = False

@@ -255,18 +255,20 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
 def _fault_row(fault: Mapping[str, Any], settings: Sequence[str]) -> dict[str, Any]:
     """Return the template values of a fault: its targets, and whether effect and heal were verified."""
     intervals = fault.get("intervals") or ()
-    effect_cell, heal_cell = evidence_cells(fault)
-    is_verified = fault.get("effective") is True and fault.get("healed") is not False
-    has_failed = fault.get("effective") is False or fault.get("healed") is False
+    (effect_text, _), (heal_text, _) = evidence_cells(fault)
+    if fault.get("effective") is False or fault.get("healed") is False:
+        tone = "violated"
+    else:
+        tone = "held" if fault.get("effective") is True else "unknown"
     return {
         "name": fault["name"],
         "kind": fault["kind"] + (f", {len(intervals)} times" if len(intervals) > 1 else ""),
         "settings": settings,
         # The template's names for the targets, and for the texts on the verified start and verified heal.
         "hit": format_names(fault.get("targets", ()), MAX_NAMES),
-        "force": effect_cell[0],
-        "gone": heal_cell[0],
-        "tone": "held" if is_verified else "violated" if has_failed else "unknown",
+        "force": effect_text,
+        "gone": heal_text,
+        "tone": tone,
         "reason": fault.get("reason") or "",
         "evidence": [_evidence_row(item) for item in fault.get("evidence", ())],
         "measurements": count(len(fault.get("evidence", ())), "measurement"),

@@ -245,7 +245,8 @@ def record(
 
 def _membership(roster: Roster) -> dict[str, Any]:
     """Return the helpers and the participants' clients as node indexes, and the nodes that carry no votes."""
-    index, participants = {name: i for i, name in enumerate(roster.names)}, roster.participants
+    index = {name: i for i, name in enumerate(roster.names)}
+    participants = roster.participants
     return {
         "helpers": sorted(index[name] for name in roster.helpers),
         "participants": [
@@ -277,12 +278,10 @@ def _track_value(value: Any, track: Track) -> Value:
     """Convert a fact to a chart value: a block becomes its height, and text makes the series textual."""
     if is_point(value):
         return int(value[0])
-    # Numbers pass unchanged, except very large integers: those would lose digits in a browser.
-    if value is None or (
-        isinstance(value, int | float)
-        and not isinstance(value, bool)
-        and (isinstance(value, float) or abs(value) < _MAX_EXACT)
-    ):
+    if value is None or isinstance(value, float):
+        return value
+    # Very large integers become text, because they would lose digits in a browser.
+    if isinstance(value, int) and not isinstance(value, bool) and abs(value) < _MAX_EXACT:
         return value
     track.kind = "text"
     return str(value).lower() if isinstance(value, bool) else str(value)

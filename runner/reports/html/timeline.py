@@ -93,7 +93,8 @@ def _annotation(scale: Scale, at_s: float, label: str) -> dict[str, Any]:
 
 def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
     """Build a fault's row: pale while commanded, solid from verified effect to verified heal."""
-    bars, first_active, last_end = [], 0.0, 0.0
+    bars = []
+    first_active = last_end = 0.0
     for number, interval in enumerate(fault.get("intervals") or ()):
         start, end = interval.get("started_s"), interval.get("ended_s")
         if start is None:
@@ -142,7 +143,8 @@ def _expectation_row(
             start, max(start, end), f"window {verdict}", f"{name}: {verdict}: {expectation.get('reason')}"
         )
     ]
-    recovery, label, marker_at = expectation.get("recovery_s"), verdict, start
+    recovery = expectation.get("recovery_s")
+    label, marker_at = verdict, start
     if recovery is not None and expectation["phase"] == "after":
         label, marker_at = f"recovered after {format_duration(recovery)}", start + recovery
         bars.append(scale.bar(marker_at, marker_at, "mark", label))

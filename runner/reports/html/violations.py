@@ -165,7 +165,8 @@ class Explainer:
         The condition is a bound on a fact (``Is``) or a named predicate. ``start`` is when the expectation's
         window opened, in seconds since the steady state.
         """
-        fact, prefix = subject(leaf).fact, "not " if negated else ""
+        fact = subject(leaf).fact
+        prefix = "not " if negated else ""
         track = "height" if fact == "head" else fact
         if isinstance(leaf, Is):
             expected = f"{prefix}{leaf.bound}" + (
@@ -202,7 +203,8 @@ class Explainer:
 
     def _log_chart(self, pattern: str, negated: bool, violation: Violation, start: float) -> Chart:
         """Chart each node's count of matching log lines. For a forbidden pattern, note the first matches."""
-        since, key = self.index.start + start, f"log:{start}:{pattern}"
+        since = self.index.start + start
+        key = f"log:{start}:{pattern}"
         lines = {
             info.name: list(self.index.logs.lines(info.name, pattern, since, inf))
             for info in self.index.nodes
