@@ -145,12 +145,9 @@ def _draw_faults(canvas: Canvas, faults: Sequence[Mapping[str, Any]]) -> None:
                 title=f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}",
             )
             if interval.get("effective_s") is not None:
-                # The solid bar ends at the verified heal, or for a permanent fault at the interval's end.
-                healed = _first_not_none(interval.get("healed_s"), end if fault.get("permanent") else None)
-                until = _first_not_none(healed, end)
                 canvas.bar(
                     interval["effective_s"],
-                    until,
+                    _first_not_none(interval.get("healed_s"), end),
                     y=canvas.y + 7,
                     height=7,
                     kind="force",

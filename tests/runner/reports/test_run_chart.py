@@ -33,6 +33,16 @@ def test_bar_order_and_width_match_the_fault_intervals(run, held):
     assert split_x < crash_x
 
 
+def test_verified_bar_of_an_unhealed_fault_ends_with_its_interval(run, held):
+    held["faults"][0]["intervals"][0]["healed_s"] = None
+    _, root = drawn(run, held)
+    applied_end, verified_end = (
+        float(bar.get("x")) + float(bar.get("width"))
+        for bar in (bars(root, "fault")[0], bars(root, "force")[0])
+    )
+    assert abs(applied_end - verified_end) < 0.3  # coordinates are rounded
+
+
 def test_chart_has_no_scripts_or_external_urls_and_escapes_text(run, violated):
     violated["scenario"]["name"] = '<script>alert(1)</script> & "x"'
     violated["expectations"][0]["name"] = "<b>"
