@@ -81,7 +81,8 @@ class ChartPins:
             return ""
         from runner.networks.deploy.kubernetes.helm import Helm, is_local
 
-        key = chart, requested = deploy.helm, deploy.chart_version or ""
+        chart, requested = deploy.helm, deploy.chart_version or ""
+        key = (chart, requested)
         is_exact = (
             is_local(chart, Path(folder)) or _HAS_VERSION.fullmatch(chart) or _EXACT.fullmatch(requested)
         )

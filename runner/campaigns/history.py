@@ -58,15 +58,17 @@ class History:
         by_sequence: dict[int, Result] = {}
         last_on_network: dict[str, int] = {}
         for sequence, entry in sorted(self.entries.items()):
-            by_sequence[sequence], network = entry.result, entry.attempt.network
+            by_sequence[sequence] = entry.result
+            network = entry.attempt.network
             if network and entry.result.unhealthy and not entry.is_interrupted:
-                previous = (
-                    self.entries[last_on_network[network]].result if network in last_on_network else None
-                )
-                if previous is None:
+                previous_sequence = last_on_network.get(network)
+                if previous_sequence is None:
                     by_sequence[sequence] = replace(entry.result, unhealthy=False)
-                elif not previous.unhealthy and previous.exit_code != ABORTED:
-                    by_sequence[last_on_network[network]] = replace(previous, left_unhealthy=True)
+                else:
+                    previous = self.entries[previous_sequence].result
+                    if not previous.unhealthy and previous.exit_code != ABORTED:
+                        by_sequence[previous_sequence] = replace(previous, left_unhealthy=True)
+            # A trial that was interrupted before its steady state has injected no faults.
             if not entry.is_interrupted or entry.result.began:
                 last_on_network[network] = sequence
         return [
@@ -111,7 +113,8 @@ def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
 
 def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     """Read the run folder of a started trial, and check it against the trial's record."""
-    ending, folder = attempt.ending, campaign / TRIALS / attempt.run
+    ending = attempt.ending
+    folder = campaign / TRIALS / attempt.run
     message = (ending.message if ending else "") or LOST
     is_inside = attempt.run not in ("", ".", "..") and "/" not in attempt.run and not folder.is_symlink()
     if is_inside and folder.is_dir():

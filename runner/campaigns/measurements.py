@@ -51,11 +51,9 @@ def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
     measurements: dict[Metric, Measurement] = {}
     for expectation in verdict.expectations:
         if expectation.phase == "after" and expectation.verdict != "unknown":
-            seconds = (
-                expectation.recovery_s
-                if expectation.verdict == "held" and expectation.recovery_s is not None
-                else CENSORED
-            )
+            seconds = CENSORED
+            if expectation.verdict == "held" and expectation.recovery_s is not None:
+                seconds = expectation.recovery_s
             metric = Metric("recovery", expectation.name)
             # Expectations can share a name; keep the slowest recovery.
             if metric not in measurements or seconds > measurements[metric].value:

@@ -93,7 +93,7 @@ def find(paths: Sequence[Path]) -> FoundRuns:
             continue
         count_before = len(visited) + len(discovered.unread)
         folder = path if path.is_dir() else path.parent
-        _search_folder(folder, discovered, visited, campaign_results=None, depth=MAX_DEPTH)
+        _search_folder(folder, discovered, visited, campaign_results=None, levels_left=MAX_DEPTH)
         if len(visited) + len(discovered.unread) == count_before:
             discovered.unread[str(path)] = "the folder contains no runs, or only runs already listed"
     _drop_copies(discovered)
@@ -118,7 +118,7 @@ def _search_folder(
     discovered: FoundRuns,
     visited: set[Path],
     campaign_results: Mapping[str, Result] | None,
-    depth: int,
+    levels_left: int,
 ) -> None:
     """Search a folder recursively for runs. Inside a campaign, only runs in ``campaign_results`` count."""
     try:
@@ -126,11 +126,10 @@ def _search_folder(
     except OSError as error:
         discovered.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
-    # ``depth`` is the number of levels left to descend.
-    if not depth:
+    if not levels_left:
         return
     for path in subfolders:
-        _search_folder(path, discovered, visited, campaign_results, depth - 1)
+        _search_folder(path, discovered, visited, campaign_results, levels_left - 1)
 
 
 def _read_run_or_list(
@@ -250,9 +249,12 @@ def _read_scenario(file: Path) -> dict[str, Any]:
     problems: list[Problem] = []
     raw = read_file(file, file.name, problems)
     document = yaml_parser.read(raw, file.name) if raw is not None else None
-    problems += document.problems if document else []
-    if problems or document is None or not isinstance(document.data, dict):
-        raise ValueError(f"{problems[0] if problems else file.name + ': not a valid scenario'}")
+    if document:
+        problems += document.problems
+    if problems:
+        raise ValueError(str(problems[0]))
+    if document is None or not isinstance(document.data, dict):
+        raise ValueError(f"{file.name}: not a valid scenario")
     return document.data
 
 

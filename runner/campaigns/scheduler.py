@@ -92,9 +92,16 @@ class CampaignScheduler:
         first_seed: int | None = None,
         options: RunOptions | None = None,
     ) -> None:
-        self._gate, self._folder, self._baseline, self._run_all = gate, folder, baseline, whole
-        self._report, self._trials, self._listed, self._prepare = on_trial, trials, results, prepare
-        self._first_seed, self._options = first_seed, options or RunOptions()
+        self._gate = gate
+        self._folder = folder
+        self._baseline = baseline
+        self._run_all = whole
+        self._on_trial = on_trial
+        self._open_processes = trials
+        self._earlier_results = results
+        self._prepare = prepare
+        self._first_seed = first_seed
+        self._options = options or RunOptions()
         self._series = {s.name: s for s in gate.series}
         self._clock = RunClock()
         self._pool = TrialPool(
@@ -127,9 +134,9 @@ class CampaignScheduler:
         pool = self._pool
         with resume.locked(self._folder.path, pool.note) as lock:
             self._prepare()
-            pool.recover(self._listed)
+            pool.recover(self._earlier_results)
             self._update_decision()
-            with self._trials() as pool.processes:
+            with self._open_processes() as pool.processes:
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
                     pool.wait()
@@ -144,25 +151,32 @@ class CampaignScheduler:
 
     def _step(self, processes: TrialProcesses) -> bool:
         """Start or stop trials as the decision requires. Return whether there is anything to wait for."""
-        pool, is_settled, waiting = self._pool, self._decision.is_settled, self._pending_trials()
+        pool = self._pool
+        is_settled = self._decision.is_settled
+        waiting = self._pending_trials()
         if processes.stopped and processes.stopped != DECISION_FINAL:
             # Cancelled trials become pending again. Without any, the signal interrupted nothing.
             if waiting and not pool.running:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
-        # Offer the pending trials to the pool, and prestart a process if some must still wait.
         elif not self.ended_by:
-            for trial in waiting:
-                if pool.has_room(network := self._series[trial.series].network_key):
-                    pool.offer(trial, self._request(trial), network)
-            self.ended_by = pool.failure
-            if any(trial not in pool.running for trial in waiting):
-                processes.prestart()
-        if not pool.is_busy and (self.ended_by or processes.stopped or not waiting):
+            self._offer_trials(waiting, processes)
+        has_trials_to_start = waiting and not self.ended_by and not processes.stopped
+        if not pool.is_busy and not has_trials_to_start:
             return False
         # Running trials are cancelled once they cannot matter, unless all trials were requested.
         if (is_settled or self.ended_by) and not self._run_all and not processes.stopped:
             processes.stop(DECISION_FINAL if is_settled else self.ended_by)
         return True
+
+    def _offer_trials(self, waiting: Sequence[GateTrial], processes: TrialProcesses) -> None:
+        """Offer the pending trials to the pool, and prestart a process if some must still wait."""
+        pool = self._pool
+        for trial in waiting:
+            if pool.has_room(network := self._series[trial.series].network_key):
+                pool.offer(trial, self._request(trial), network)
+        self.ended_by = pool.failure
+        if any(trial not in pool.running for trial in waiting):
+            processes.prestart()
 
     def _pending_trials(self) -> list[GateTrial]:
         """Return the trials that have yet to start, and set ``ended_by`` if the time limit has passed."""
@@ -195,7 +209,7 @@ class CampaignScheduler:
         """Report a result and update the decision. End the session if more trials cannot help."""
         result = entry.result
         if not entry.is_interrupted:
-            self._report(result)
+            self._on_trial(result)
         self._update_decision()
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"

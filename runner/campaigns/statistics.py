@@ -22,7 +22,8 @@ def wilson_interval(part: int, whole: int, *, confidence: float = 0.95) -> tuple
     if not whole:
         return 0.0, 1.0
     z = NormalDist().inv_cdf(0.5 + confidence / 2)
-    proportion, z_squared_per_trial = part / whole, z * z / whole
+    proportion = part / whole
+    z_squared_per_trial = z * z / whole
     centre = (proportion + z_squared_per_trial / 2) / (1 + z_squared_per_trial)
     margin = (
         z

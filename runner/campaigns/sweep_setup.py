@@ -32,7 +32,8 @@ def swept_values(
         name: [v.strip() for v in values.split(",") if v.strip()] if isinstance(values, str) else values
         for name, values in given.items()
     }
-    values_by_name = values_by_name or {n: list(v) for n, v in scenario.sweep.items()}
+    if not values_by_name:
+        values_by_name = {name: list(values) for name, values in scenario.sweep.items()}
     if not values_by_name or not all(values_by_name.values()):
         raise SetupError(
             f"{file}: no values to sweep: pass --sweep NAME=VALUE,VALUE or add 'sweep' to the file"

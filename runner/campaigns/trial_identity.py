@@ -255,7 +255,8 @@ def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Itera
         return
     for path in {**before, **after}:
         old, new = before.get(path), after.get(path)
-        if old != new and not (path.endswith(_OPTIONAL) and None in (old, new)):
+        is_optional_and_absent = path.endswith(_OPTIONAL) and None in (old, new)
+        if old != new and not is_optional_and_absent:
             # Other values are stored as hashes, so only their path is shown.
             are_quantities = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
             description = f"{path} ({old} → {new})" if are_quantities else path
@@ -290,10 +291,12 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
         return
     removed, added = _only_in(before, after), _only_in(after, before)
     shared_names = {program.name for program in before} & {program.name for program in after}
+    is_replaced = bool(removed and added)
     # A child that only one trial saw is a short-lived helper, such as a health check.
-    if (removed and added) or any(
-        not program.child or program.name in shared_names for program in (*removed, *added)
-    ):
+    only_helpers_differ = all(
+        program.child and program.name not in shared_names for program in (*removed, *added)
+    )
+    if is_replaced or not only_helpers_differ:
         old_names, new_names = (
             ", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, added)
         )
@@ -347,11 +350,14 @@ def _leaves(value: Any, path: str) -> Iterator[tuple[str, str]]:
     """Yield the dotted path and text of each scalar. Lists of nodes and hosts yield their length."""
     if isinstance(value, list | tuple) and path.endswith((".found", "network.inventory")):
         yield path, str(len(value))  # a reset may give nodes and hosts new names and addresses
-    elif isinstance(value, Mapping | list | tuple) and value:
-        for key, inner in value.items() if isinstance(value, Mapping) else enumerate(value):
-            yield from _leaves(inner, f"{path}.{key}" if path else str(key))
+    elif not isinstance(value, Mapping | list | tuple):
+        yield path, format_scalar(value)
+    elif not value:
+        yield path, ""
     else:
-        yield path, "" if isinstance(value, Mapping | list | tuple) else format_scalar(value)
+        children = value.items() if isinstance(value, Mapping) else enumerate(value)
+        for key, child in children:
+            yield from _leaves(child, f"{path}.{key}" if path else str(key))
 
 
 def _programs(run: RunDirectory) -> tuple[Program, ...]:

@@ -6,7 +6,7 @@ results; control trials come first.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Gate, GateTrial, Result
@@ -40,26 +40,23 @@ def remaining_trials(
             continue  # the series is abandoned
         # A series that has passed needs no more trials with faults, unless other rules use them.
         has_passed = tally.passes and gate.rules.depends_only_on_counts and not whole
-        required_controls, required_with_faults = gate.undisturbed, 0 if has_passed else tally.wanted
-        for undisturbed, required in ((True, required_controls), (False, required_with_faults)):
+        required_with_faults = 0 if has_passed else tally.wanted
+        for undisturbed, required in ((True, gate.undisturbed), (False, required_with_faults)):
             tried = [result for result in series_results if result.trial.undisturbed == undisturbed]
             # While the allowance lasts, inconclusive trials do not count as done, and so are replaced.
             done = sum(result.counts for result in tried) if replaces_inconclusive else len(tried)
-            running_numbers = {
-                running_trial.number
-                for running_trial in running
-                if (running_trial.series, running_trial.undisturbed) == (name, undisturbed)
-            }
-            used_numbers = {
-                result.trial.number
-                for result in results
-                if (result.trial.series, result.trial.undisturbed) == (name, undisturbed)
-            }
+            running_numbers = _trial_numbers(running, name, undisturbed)
+            used_numbers = _trial_numbers((result.trial for result in results), name, undisturbed)
             next_number = max(running_numbers | used_numbers, default=0) + 1
-            for index in range(done + len(running_numbers), required):
-                number = next_number + index - done - len(running_numbers)
-                # Sorting by progress interleaves the series; control trials get negative keys.
-                ordered.append(
-                    (index / required - undisturbed, position, GateTrial(name, number, undisturbed))
-                )
+            started = done + len(running_numbers)
+            for number, index in enumerate(range(started, required), next_number):
+                # Sorting by progress interleaves the series; control trials come before all others.
+                progress = index / required
+                sort_key = progress - 1 if undisturbed else progress
+                ordered.append((sort_key, position, GateTrial(name, number, undisturbed)))
     return [trial for _, _, trial in sorted(ordered)]
+
+
+def _trial_numbers(trials: Iterable[GateTrial], series: str, undisturbed: bool) -> set[int]:
+    """Return the numbers of a series' control trials, or of its trials with faults."""
+    return {trial.number for trial in trials if trial.series == series and trial.undisturbed == undisturbed}

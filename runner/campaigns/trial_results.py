@@ -39,25 +39,25 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
         without_verdict = Result(
-            trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory)
-        )
-        if not _has_events(directory):
-            return replace(without_verdict, unchecked=tuple(never), began=reached_steady_state)
-        inspection = _Inspection(directory)
-        crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
-        return replace(
-            without_verdict,
+            trial,
+            folder.name,
+            "inconclusive",
+            ABORTED,
+            reasons,
+            containers=_containers(directory),
             unchecked=tuple(never),
             began=reached_steady_state,
-            may_have_crashed=crashed,
-            is_unreadable=inspection.is_damaged,
         )
+        if not _has_events(directory):
+            return without_verdict
+        inspection = _Inspection(directory)
+        crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
+        return replace(without_verdict, may_have_crashed=crashed, is_unreadable=inspection.is_damaged)
     violated, unchecked = examine(directory, verdict, never, complete=end_reason in ("plan", "end"))
-    # ``is_down``: the network, not Seatrial, ended the run. Without an end event, the verdict decides.
     if end_reason:
-        is_down = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
-    else:
-        is_down = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
+        ended_by_network = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
+    else:  # without an end event, the verdict decides
+        ended_by_network = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     result = Result(
         trial,
@@ -88,12 +88,13 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     if verdict.verdict != "inconclusive":
         return result
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.
-    inspection, exited = _Inspection(directory), cause == "node_exited"
+    inspection = _Inspection(directory)
+    exited = cause == "node_exited"
     return replace(
         result,
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
-        failed_start=is_down and not reached_steady_state,
+        failed_start=ended_by_network and not reached_steady_state,
         may_have_crashed="no_crash" in unchecked and (is_truncated or exited or inspection.may_have_crashed),
     )
 

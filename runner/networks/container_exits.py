@@ -112,7 +112,8 @@ class ExitAudit:
         restarted instance during that fault), or None. ``certain`` is false if a fault could also explain the
         exit.
         """
-        report, is_reachable = self._pop_agent_report(node), True
+        report = self._pop_agent_report(node)
+        is_reachable = True
         if report is None:  # it may still be on its way
             is_reachable = self._flush(node)
             report = self._pop_agent_report(node)

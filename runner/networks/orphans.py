@@ -36,15 +36,11 @@ def local_agents() -> list[LocalAgent]:
         pid = int(entry.name) if entry.name.isdigit() else 0
         if _is_local(_cmdline(pid)) and _may_signal(entry) and (stat := _stat(pid)) is not None:
             agent_processes[pid] = stat
-    # ``stat`` is (parent PID, start time). An outermost process has no agent process as its parent.
-    outermost = [(pid, stat) for pid, stat in agent_processes.items() if stat[0] not in agent_processes]
-    return sorted(
-        (
-            LocalAgent(pid, started, parent if _is_runner(parent) else None)
-            for pid, (parent, started) in outermost
-        ),
-        key=lambda agent: agent.pid,
-    )
+    return [
+        LocalAgent(pid, started, parent if _is_runner(parent) else None)
+        for pid, (parent, started) in sorted(agent_processes.items())
+        if parent not in agent_processes
+    ]
 
 
 def is_within(agent: LocalAgent, folder: Path) -> bool:

@@ -141,7 +141,8 @@ class SetupRunner:
         Raises NetworkError with the command's last line of output, or LinkError.
         """
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
-        log, deadline = self._run / "logs" / "setup.log", time.monotonic() + limit_s
+        log = self._run / "logs" / "setup.log"
+        deadline = time.monotonic() + limit_s
         command = f"set-up command '{' '.join(argv)}'" + (f" of {name}" if name else "")
         failure = ""
         while True:

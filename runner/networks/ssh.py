@@ -295,8 +295,9 @@ def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
         }
         candidates.append(config["hostname"])
         if not config.keys() & {"proxyjump", "proxycommand"}:
-            # Item 4 of a result is the socket address, which begins with the IP address.
-            candidates += [str(info[4][0]) for info in socket.getaddrinfo(config["hostname"], None)]
+            for *_, socket_address in socket.getaddrinfo(config["hostname"], None):
+                host_address, *_ = socket_address
+                candidates.append(str(host_address))
     addresses = dict.fromkeys(ip_address(text) for text in candidates if is_address(text))
     return [str(address) for address in addresses if not (address.is_loopback or address.is_link_local)]
 

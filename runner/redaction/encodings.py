@@ -72,6 +72,7 @@ def binary_forms(secret: str) -> Iterator[str]:
             # A base64 digit holds 6 bits. Digits at either end may also depend on the neighbouring bytes, so
             # round the secret's first bit up, and its last bit down, to whole digits.
             first_bit, end_bit = 8 * shift, 8 * (shift + len(data))
-            first, last = -(-first_bit // 6), end_bit // 6
+            first = (first_bit + 5) // 6
+            last = end_bit // 6
             yield text[first:last]
             yield text[first:]  # if the secret ends the encoded text

@@ -144,12 +144,16 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
             content.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
-    result = _read_json_object(path / (gates.FILE if is_gate else "verdict.json"))
+    if is_gate:
+        result = _read_json_object(path / gates.FILE)
+        answer = result.get("answer")
+        gate_file = {"file": _optional_str(result.get("file")), "sha256": _optional_str(result.get("sha256"))}
+    else:
+        answer = _read_json_object(path / "verdict.json").get("verdict")
+        gate_file = None
     content.metadata = {
-        "answer": _optional_str(result.get("answer" if is_gate else "verdict")),
-        "gate": {"file": _optional_str(result.get("file")), "sha256": _optional_str(result.get("sha256"))}
-        if is_gate
-        else None,
+        "answer": _optional_str(answer),
+        "gate": gate_file,
         "scenarios": _count_runs(run_metadata, "scenarios"),
         "programs": _count_runs(run_metadata, "programs"),
         "machines": _count_runs(run_metadata, "machines"),
@@ -293,9 +297,10 @@ def _hash_file(
     file = folder_content.path / name
     is_journal = run_metadata is not None and file.name == "journal.jsonl"
     is_compressed = is_journal and not os.path.lexists(file)
-    if not os.path.lexists(compression.compressed_path(file) if is_compressed else file):
+    stored_file = compression.compressed_path(file) if is_compressed else file
+    if not os.path.lexists(stored_file):
         return
-    stream = _open_regular_file(compression.compressed_path(file) if is_compressed else file)
+    stream = _open_regular_file(stored_file)
     if stream is None:
         folder_content.files[name] = ""
         return

@@ -74,12 +74,16 @@ def _extract_files(trial: Mapping[str, object], root: Path = Path("/")) -> None:
         return
     with tarfile.open(fileobj=io.BytesIO(base64.b64decode(str(trial["files"])))) as tar:
         for member in tar:
-            path, source = root / member.name, tar.extractfile(member)  # no source for a folder
+            path = root / member.name
+            source = tar.extractfile(member)
             try:
-                (path.parent if source else path).mkdir(parents=True, exist_ok=True)
-                content = source.read() if source else None
-                # A file that already has this content is left alone.
-                if content is not None and not (path.is_file() and path.read_bytes() == content):
+                if source is None:  # a folder
+                    path.mkdir(parents=True, exist_ok=True)
+                    continue
+                path.parent.mkdir(parents=True, exist_ok=True)
+                content = source.read()
+                is_up_to_date = path.is_file() and path.read_bytes() == content
+                if not is_up_to_date:
                     path.unlink(missing_ok=True)
                     path.touch(member.mode & 0o777 | 0o600)  # the owner can always read and write it
                     path.write_bytes(content)
@@ -143,13 +147,17 @@ def _serve() -> None:
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     KEEP_ALIVE.touch()
     # A running trial, or a touch of the keep-alive file, moves the deadline to ``KEPT_S`` from now.
-    last_keep_alive_ns, deadline = 0, 0.0
+    last_keep_alive_ns = 0
+    deadline = 0.0
+
+    def is_in_use() -> bool:
+        return _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns
+
     try:
-        while (
-            _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns or time.monotonic() < deadline
-        ):
-            if _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns:
-                last_keep_alive_ns, deadline = KEEP_ALIVE.stat().st_mtime_ns, time.monotonic() + KEPT_S
+        while is_in_use() or time.monotonic() < deadline:
+            if is_in_use():
+                last_keep_alive_ns = KEEP_ALIVE.stat().st_mtime_ns
+                deadline = time.monotonic() + KEPT_S
             time.sleep(POLL_S)
     finally:
         if _is_busy():

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from runner.campaigns.cluster import uploads
 from runner.campaigns.cluster.trial_job import (
@@ -105,14 +105,7 @@ def pod_settings(
                 f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
         uploads.select(scenario)  # raises SetupError if the files are too large
-    clusters = {(str(config.get("context", "")), agent_namespace(config)) for config in driver_settings}
-    if len(clusters) > 1 or (context and any(name != context for name, _ in clusters)):
-        raise SetupError(
-            "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
-        )
-    if not clusters and not (context and image):
-        raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
-    pod_context, namespace = next(iter(clusters), (context, agent_namespace({})))
+    pod_context, namespace = _pod_location(driver_settings, context=context, image=image)
     # Trials that share an existing network (``shares``) run serially, so one pod per network suffices.
     has_own_networks = any(not series.shares for series in gate.series)
     max_parallel = gate.trials() if has_own_networks else len({series.shares for series in gate.series})
@@ -131,6 +124,23 @@ def pod_settings(
         options,
         deploy,
     )
+
+
+def _pod_location(
+    driver_settings: Sequence[Mapping[str, Any]], *, context: str, image: str
+) -> tuple[str, str]:
+    """Return the pods' context and namespace: those of the Kubernetes networks' agents. Raises SetupError."""
+    locations = {(str(config.get("context", "")), agent_namespace(config)) for config in driver_settings}
+    if not locations:
+        if not context or not image:
+            raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
+        return context, agent_namespace({})
+    network_context, namespace = next(iter(locations))
+    if len(locations) > 1 or (context and context != network_context):
+        raise SetupError(
+            "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
+        )
+    return network_context, namespace
 
 
 class PodPool(TrialProcesses):
@@ -260,7 +270,7 @@ class PodPool(TrialProcesses):
 
     def _serve(self, index: int) -> None:
         """Feed trials to the pod with this index, or to its replacement if it is lost."""
-        failing_since = 0.0
+        failing_since = 0.0  # zero while the pod responds
         while not self._shutting_down.is_set():
             pod = self._pod(index)
             try:

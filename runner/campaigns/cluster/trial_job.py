@@ -102,11 +102,13 @@ def stream_events(errand: RunnerJob) -> Iterator[dict[str, Any]]:
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.job import JobEnded
 
-    event_count, last_event_at = 0, time.monotonic()
+    event_count = 0
+    last_event_at = time.monotonic()
     while True:
         try:
             for line in errand.lines([*ENTRYPOINT, "follow", str(event_count)]):
-                event_count, last_event_at = event_count + 1, time.monotonic()
+                event_count += 1
+                last_event_at = time.monotonic()
                 yield json.loads(line)
             return
         except NetworkError as error:

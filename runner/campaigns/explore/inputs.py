@@ -148,6 +148,7 @@ def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, 
         raise SetupError(f"{file}: a list of steps is expected, such as '- {{for: 5s, kill: {{pick: 1}}}}'")
     problems = []
     for index, step in enumerate(parsed.data):
+        # A step may refer to the other steps by name.
         named_steps = [
             other
             for other in parsed.data

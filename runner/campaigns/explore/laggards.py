@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import pairwise
+from typing import NamedTuple
 
 from runner.campaigns.explore.pace import fault_span
 from runner.judge.live import LiveJudge
@@ -16,6 +17,14 @@ from runner.judge.state.occurrences import Event
 from runner.predicates.snapshot import Snapshot
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
+
+
+class _Recovery(NamedTuple):
+    """The pause between the end of a round's faults and the next round, in timeline seconds."""
+
+    round_index: int
+    healed_s: float
+    next_round_s: float
 
 
 def first_laggard(
@@ -26,9 +35,8 @@ def first_laggard(
     A node has caught up if, when the next round begins, it has the height that the network had when this
     round's faults ended. ``rounds`` has the faults of each schedule.
     """
-    # Each pause between two rounds: (index of the earlier round, end of its faults, start of the next).
     recoveries = [
-        (index, earlier[1], later[0])
+        _Recovery(round_index=index, healed_s=earlier.end, next_round_s=later.start)
         for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
         if earlier and later
     ]
@@ -37,19 +45,20 @@ def first_laggard(
     height_at_heal = 0.0
     for event in events:
         judge.feed(event)
-        origin, snapshot = judge.history.zero, judge.history.snapshot  # the timeline starts at ``origin``
-        if event["event"] != "sample" or origin is None or snapshot is None:
+        timeline_start, snapshot = judge.history.zero, judge.history.snapshot
+        if event["event"] != "sample" or timeline_start is None or snapshot is None:
             continue
         if not recoveries:
             break
         index, healed_s, next_round_s = recoveries[0]
-        if snapshot.t - origin >= next_round_s:
+        elapsed_s = snapshot.t - timeline_start
+        if elapsed_s >= next_round_s:
             # ``heights`` is still from the previous sample, the last before the next round.
             if behind := [node for node, height in heights.items() if height < height_at_heal]:
                 return index, behind[0]
             recoveries.pop(0)
         heights = _heights(snapshot)
-        if snapshot.t - origin <= healed_s:
+        if elapsed_s <= healed_s:
             height_at_heal = max(heights.values(), default=height_at_heal)
     return None
 

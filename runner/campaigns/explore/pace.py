@@ -30,6 +30,13 @@ MIN_RECOVERIES = 3
 Span = tuple[float, float]
 
 
+class _FaultSpan(NamedTuple):
+    """The first start and the last end of some faults, in timeline seconds."""
+
+    start: float
+    end: float
+
+
 class Timings(NamedTuple):
     """The recoveries of one trial as timeline intervals, and the durations of its elections in seconds."""
 
@@ -93,17 +100,18 @@ class Pace:
 def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]) -> Timings:
     """Time the recoveries and elections in a journal. ``rounds`` has the faults of each of its schedules."""
     recovery_expectations = [e for e in scenario.expect if e.phase == "after"]
-    judge, timings = LiveJudge(replace(scenario, expect=())), Timings([], [])
+    judge = LiveJudge(replace(scenario, expect=()))
+    timings = Timings(recoveries=[], elections=[])
     spans = [span for faults in rounds if (span := fault_span(faults))]
     elections = _Elections([fault for faults in rounds for fault in faults])
     waiting: dict[float, list[LiveRecovery]] = {}
     for event in events:
         judge.feed(event)
-        origin, snapshot = judge.history.zero, judge.history.snapshot  # the timeline starts at ``origin``
-        if event["event"] != "sample" or origin is None or snapshot is None:
+        timeline_start, snapshot = judge.history.zero, judge.history.snapshot
+        if event["event"] != "sample" or timeline_start is None or snapshot is None:
             continue
         # Once a round's faults have ended, follow its recovery. ``waiting`` is keyed by that end.
-        while spans and origin + spans[0][1] <= snapshot.t:
+        while spans and timeline_start + spans[0].end <= snapshot.t:
             start, end = spans.pop(0)
             waiting[end] = [
                 judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
@@ -114,9 +122,9 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
         ]
         for end in recovered_rounds:
             recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
-            timings.recoveries.append((end, max(end, recovered_at - origin)))
+            timings.recoveries.append((end, max(end, recovered_at - timeline_start)))
         timings.elections.extend(
-            elections.feed(snapshot.t - origin, _leaders(snapshot, judge.history.roster))
+            elections.feed(snapshot.t - timeline_start, _leaders(snapshot, judge.history.roster))
         )
     return timings
 
@@ -145,23 +153,26 @@ class _Elections:
         new_leaders = leaders - {self._leader}
         if len(new_leaders) != 1:
             return []
-        old_leader, self._leader = self._leader, new_leaders.pop()
-        started_faults = [(span, targets) for span, targets in self._faults if span[0] <= t]
-        (start, end), targets = max(started_faults, default=((0.0, 0.0), ()))
-        # Another fault may have delayed the election. A deposed leader that still claims to lead is not new.
-        is_only_fault = sum(span[1] > start for span, _ in started_faults) == 1
-        is_caused_by_fault = (
-            is_only_fault and t <= end and old_leader in targets and self._leader not in targets
-        )
-        if old_leader in leaders and not is_caused_by_fault:
-            self._leader = old_leader
-        return [t - start] if is_caused_by_fault else []
+        old_leader, new_leader = self._leader, new_leaders.pop()
+        started_faults = [(span, targets) for span, targets in self._faults if span.start <= t]
+        latest, targets = max(started_faults, default=(_FaultSpan(0.0, 0.0), ()))
+        # An overlapping fault may have delayed the election.
+        is_only_fault = sum(span.end > latest.start for span, _ in started_faults) == 1
+        if is_only_fault and t <= latest.end and old_leader in targets and new_leader not in targets:
+            self._leader = new_leader
+            return [t - latest.start]
+        # While the leader still claims to lead, the other claimant may be a deposed leader, not a new one.
+        if old_leader not in leaders:
+            self._leader = new_leader
+        return []
 
 
-def fault_span(faults: Sequence[FaultVerdict]) -> Span | None:
+def fault_span(faults: Sequence[FaultVerdict]) -> _FaultSpan | None:
     """Return the first start and the last end of some faults, or None if one is unknown."""
     times = [
         t for fault in faults for interval in fault.intervals for t in (interval.started_s, interval.ended_s)
     ]
     known_times = [t for t in times if t is not None]
-    return (min(known_times), max(known_times)) if known_times and len(known_times) == len(times) else None
+    if not times or len(known_times) < len(times):
+        return None
+    return _FaultSpan(min(known_times), max(known_times))

@@ -146,8 +146,10 @@ class ScheduleQueue:
             schedule = self._returned.pop(0)
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
-        unavailable, rejection = self.excluded | self._postponed(), "no fault is available"
-        unavailable |= hazardous_defaults(self._space, HAZARDS_FROM) if has_final else set()
+        unavailable = self.excluded | self._postponed()
+        if has_final:
+            unavailable |= hazardous_defaults(self._space, HAZARDS_FROM)
+        rejection = "no fault is available"
         template_count = len(self._space.templates)
         attempts = MAX_GENERATION_ATTEMPTS if len(unavailable) < template_count else 0
         for attempt in range(attempts):
@@ -216,11 +218,11 @@ class ScheduleQueue:
         self._seen.add(key)
         # Lasting effects: a membership change that is not undone, a hazard such as a wipe, or a fault that
         # may be permanent (``stays``), schedules itself (``timed``) or starts nodes.
-        if any(change.reversal is None for change in changes):
-            self._final.add(schedule)
-        if hazards(map(self._space.written, schedule)) or any(
+        changes_membership_for_good = any(change.reversal is None for change in changes)
+        has_lasting_fault = hazards(map(self._space.written, schedule)) or any(
             step.lasting == "rest" or step.fault.stays or step.fault.timed or "started" in step.fault.claims()
             for step in plan.scenario.timeline
-        ):
+        )
+        if changes_membership_for_good or has_lasting_fault:
             self._final.add(schedule)
         return ""

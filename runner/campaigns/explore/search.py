@@ -313,6 +313,7 @@ class Search(TrialRunner):
         original = failure.ran
         rounds = [in_rounds([steps]) for steps in rounds_of(original)]
         # First try one round alone: the one in which a write was lost (``failure.suspect``), or the last.
+        # A failure to recover belongs to the last round.
         suspects = [] if self._must_not_recover else rounds
         suspect = next(
             (steps for steps in suspects if failure.suspect in map(self.space.name, steps)), rounds[-1]
@@ -323,7 +324,8 @@ class Search(TrialRunner):
         smallest = shrink_schedule(narrowed or original, self._first_failure, self.parallel)
         reproductions = self._confirm(smallest)
         # Simpler values can turn a certain failure into a rare one.
-        unsimplified = next(s for s in (original, *self._outcomes.values()) if s and len(s) == len(smallest))
+        failing_schedules = filter(None, (original, *self._outcomes.values()))
+        unsimplified = next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
         if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
             if (unsimplified_reproductions := self._confirm(unsimplified)) > reproductions:

@@ -106,7 +106,7 @@ class SearchSpace:
             if not steps and outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
                 template = rng.choice(outages)
                 step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
-                steps.append(self._aim(step, steps, rng, is_last=False, same=False))
+                steps.append(self._aim(step, steps, rng, is_last=False, prefers_same_victim=False))
                 continue
             is_last = len(steps) == size - 1
             if is_last and steps and steps[0].template in outages and rng.random() < CATCH_UP_PROBABILITY:
@@ -115,11 +115,12 @@ class SearchSpace:
                 at_s = round(self._end_s(steps[-1]) + rng.choice(AFTER_HEAL_S), 3)
             else:
                 at_s = self._start_after(steps[-1], rng) if steps else 0
+            # A step that follows a heal may crash the previous victim while that node recovers.
             follows_heal = bool(steps) and at_s > self._end_s(steps[-1])
             hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
             template = rng.choice(crashes if hits_recovery else usable)
             step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
-            steps.append(self._aim(step, steps, rng, is_last=is_last, same=hits_recovery))
+            steps.append(self._aim(step, steps, rng, is_last=is_last, prefers_same_victim=hits_recovery))
         return from_start(steps)
 
     def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
@@ -158,11 +159,11 @@ class SearchSpace:
         rng: random.Random,
         *,
         is_last: bool,
-        same: bool,
+        prefers_same_victim: bool,
     ) -> GeneratedStep:
         """Refine the target of a step that picks one arbitrary node; return any other step unchanged.
 
-        The step may get the previous step's victim (preferred if ``same``) or a role, such as the leader.
+        The step may get the previous step's victim or a role, such as the leader.
         Otherwise it only avoids the targets of an outage in progress (``spares``).
         """
         if not self._picks_any_node(step):
@@ -173,9 +174,10 @@ class SearchSpace:
         # While a fault of the same kind is active, the target stays arbitrary.
         if any(self.kind(other) == self.kind(step) for other in active):
             return step
-        victim = self._victim_of(earlier[-1]) if earlier and earlier[-1] is not outage else {}
-        if victim and (same or rng.random() < SAME_VICTIM_PROBABILITY):
-            return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role, spares=earlier[-1].spares)
+        if earlier and (previous := earlier[-1]) is not outage:
+            victim = self._victim_of(previous)
+            if victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
+                return replace(step, same_as=previous.tag, role=previous.role, spares=previous.spares)
         # Waiting for an election takes an unknown time, which would reorder a step in the middle.
         if self.election_s is None or (earlier and not is_last):
             return step
@@ -196,12 +198,13 @@ class SearchSpace:
             or not self._selects_freely(first)
         ):
             return schedule
-        return tuple(
-            replace(step, role="leader", same_as=0 if step is first else first.tag)
-            if step.victims == first.victims and self._selects_freely(step)
-            else step
-            for step in schedule
-        )
+
+        def aimed(step: GeneratedStep) -> GeneratedStep:
+            if step.victims == first.victims and self._selects_freely(step):
+                return replace(step, role="leader", same_as=0 if step is first else first.tag)
+            return step
+
+        return tuple(aimed(step) for step in schedule)
 
     def _victim_of(self, step: GeneratedStep) -> dict[str, Any]:
         """Return a selector for one node that a step harms; empty if the step does not choose at random."""

@@ -185,7 +185,9 @@ class _Observer:
     def stays_healthy(self) -> bool:
         """Run for ``HEALTHY_S``; return whether all nodes respond, connect, agree and finalize blocks."""
         simulation = self._simulation
-        start_height, end, agreed = min(self._highest.values(), default=0), simulation.t + HEALTHY_S, False
+        start_height = min(self._highest.values(), default=0)
+        end = simulation.t + HEALTHY_S
+        agreed = False
         while simulation.t < end:
             facts = self.sample_until(simulation.t + SAMPLE_INTERVAL_S)
             if not all(facts):

@@ -65,11 +65,14 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
     survived = sum(
         survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative) for result in complete
     )
+    passed = outcomes["held"] + survived
+    inconclusive = outcomes["inconclusive"] - survived
     warning = gap
     if history.problems:
         warning = history.problems[0]
-    elif outcomes["inconclusive"] - survived > outcomes["held"] + survived:
-        warning = f"most trials were inconclusive: {reasons.most_common(1)[0][0]}"
-    elif not outcomes["held"] + survived:
+    elif inconclusive > passed:
+        [(most_common_reason, _)] = reasons.most_common(1)
+        warning = f"most trials were inconclusive: {most_common_reason}"
+    elif not passed:
         warning = "no trial finished; raise --budget"
     return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, warning)

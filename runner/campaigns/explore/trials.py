@@ -176,7 +176,11 @@ class TrialRunner:
         network = "existing" if self.reset or shared_network(self.scenario.network) else ""
         schedule: Schedule | None = None
         has_more = True
-        while (has_more or pool.is_busy) and not (pool.failure or pool.processes.stopped):
+
+        def has_stopped() -> bool:
+            return bool(pool.failure or pool.processes.stopped)
+
+        while (has_more or pool.is_busy) and not has_stopped():
             if has_more and pool.has_room(network):
                 try:
                     schedule = schedule or next(schedules)
@@ -187,10 +191,10 @@ class TrialRunner:
                     self.trials = trial.number
                     self._running[trial] = schedule
                     schedule = None
-            # Block only if no further trial can start now, and there is something to wait for.
-            is_idle = not (has_more and pool.has_room(network)) and (has_more or pool.is_busy)
-            for ended in pool.wait(POLL_INTERVAL_S if is_idle else 0):
-                if not (pool.failure or pool.processes.stopped):
+            can_start_another = has_more and pool.has_room(network)
+            is_finished = not has_more and not pool.is_busy
+            for ended in pool.wait(0 if can_start_another or is_finished else POLL_INTERVAL_S):
+                if not has_stopped():
                     result = next(
                         entry.result
                         for entry in pool.history.entries.values()
@@ -219,6 +223,16 @@ class TrialRunner:
         )
         return TrialRequest(str(file), str(self.folder / TRIALS), options)
 
+    def _check_inputs(self, result: Result) -> None:
+        """Raise SearchError if a trial's inputs conflict with those of the earlier trials.
+
+        The first trial that recorded its programs becomes the reference.
+        """
+        if self._inputs and (changed := conflicts(self._inputs, result.identity)):
+            raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
+        if not self._inputs or not self._inputs.programs:
+            self._inputs = result.identity
+
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
         """Build the ``Trial`` of a finished schedule, with the rounds that it reached and their victims.
 
@@ -227,10 +241,7 @@ class TrialRunner:
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
         if result.counts:  # conclusive
-            if self._inputs and (changed := conflicts(self._inputs, result.identity)):
-                raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
-            if not (self._inputs and self._inputs.programs):
-                self._inputs = result.identity
+            self._check_inputs(result)
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:
             if unsupported := self._unsupported(schedule, ended.unsupported):
                 return Trial(schedule, ran=(), result=result, unsupported=unsupported)

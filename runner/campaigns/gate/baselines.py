@@ -47,11 +47,12 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
             if folder_pattern.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        decision, cache = stored.decision.answer, stored.cache
+        cache = stored.cache
+        has_finished = cache is None or cache.is_over
         # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
-        if cache and cache.answer == "launch" and cache.is_over and stored.history.problems:
-            decision = "launch"
-        if stored.gate.name == name and decision == "launch" and (cache is None or cache.is_over):
+        is_damaged_launch = cache and cache.answer == "launch" and stored.history.problems
+        has_launched = stored.decision.answer == "launch" or is_damaged_launch
+        if stored.gate.name == name and has_launched and has_finished:
             return path
     return None
 

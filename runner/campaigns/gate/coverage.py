@@ -51,8 +51,16 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
                 sorted({*merged_entry["nodes"], *spot.nodes}) if merged_entry["nodes"] and spot.nodes else []
             )
     # A blind spot at all times and nodes makes the narrower ones of that scenario and defect redundant.
-    always_blind = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
-    return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in always_blind]
+    always_blind = {
+        (series, defect)
+        for (series, defect, period), spot in merged.items()
+        if period == ALWAYS and not spot["nodes"]
+    }
+    return [
+        spot
+        for (series, defect, period), spot in merged.items()
+        if period == ALWAYS or (series, defect) not in always_blind
+    ]
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:

@@ -82,7 +82,8 @@ def examine(
         return (), unconfirmed
     violated = {name for name, result in results if result == "violated"}
     unchecked = {name for name, result in results if result != "held" or not complete} - violated
-    return tuple(sorted(violated)), () if is_trusted_legacy_pass else tuple(sorted(unchecked))
+    unconfirmed = () if is_trusted_legacy_pass else tuple(sorted(unchecked))
+    return tuple(sorted(violated)), unconfirmed
 
 
 @lru_cache(maxsize=8)

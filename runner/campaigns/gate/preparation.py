@@ -53,7 +53,8 @@ def choose_baseline(
             if stored.baseline.regressed is None:
                 return replace(gate, baseline=stored.gate.baseline), stored.baseline
             named = stored.gate.baseline
-    named = named or ("" if stored else gate.baseline)
+    if not named and not stored:  # only a new gate takes the baseline that its file names
+        named = gate.baseline
     try:
         gates_folder = own.absolute().parent if own else out
         path = baselines.locate(named, gate, gates_folder, own)

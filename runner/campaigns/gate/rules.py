@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import Literal
@@ -64,7 +64,8 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             for result in results
             if result.trial.series == name and result.crashed_at_start and not result.counts
         ]
-        if crashed and tally.passes is not False and tally.violated + len(crashed) > allowed:
+        has_failed = tally.passes is False
+        if crashed and not has_failed and tally.violated + len(crashed) > allowed:
             # Replacing such trials would hide a release that starts only most of the time.
             first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
             rule.gaps.append(
@@ -87,13 +88,17 @@ def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
     """Check that every control trial, which has no faults, held."""
     rule = Rule("undisturbed")
     for tally in tallies:
-        name, (held_count, violated_count) = tally.series.name, tally.undisturbed
+        name = tally.series.name
+        held_count, violated_count = tally.undisturbed
         if violated_count:
             rule.failures.append(
                 f"{name}: {violated_count} of {held_count + violated_count} trials without any fault violated"
             )
         text = f"{name}: {held_count} of {gate.undisturbed} trials without faults held"
-        (rule.gaps if held_count < gate.undisturbed else rule.support).append(text)
+        if held_count < gate.undisturbed:
+            rule.gaps.append(text)
+        else:
+            rule.support.append(text)
     return rule
 
 
@@ -238,25 +243,8 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     # Compare each conclusive trial with its series' reference inputs, then the series with each other.
     counted = [result for result in results if result.counts and result.trial.series in reference]
     for result in counted:
-        expected, actual = reference[result.trial.series], result.identity
-        if result.failed_start and set(actual.programs) <= set(expected.programs):
-            actual = replace(actual, programs=())  # some nodes never ran
-        if changes := differences(expected, actual):
-            rule.gaps.append(
-                f"{result.trial} ran with other inputs than the scenario's other trials: "
-                f"{short_list(changes)}"
-            )
-        if changes := [name for name, file in (result.identity.files or {}).items() if file.replaced]:
-            rule.gaps.append(f"{short_list(changes)} changed while {result.trial} ran")
-    # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
-    # ``shares`` names a series' existing network, or is empty. Series that differ in it are not compared.
-    distinct_tallies = {(tally.series.shares, tally.identity.contents()): tally for tally in tallies}
-    for first, second in combinations(distinct_tallies.values(), 2):
-        if first.series.shares == second.series.shares and (
-            changes := conflicts(first.identity, second.identity)
-        ):
-            names = f"{first.series.name} and {second.series.name}"
-            rule.gaps.append(f"{names} ran with different inputs: {short_list(changes)}")
+        rule.gaps.extend(_trial_input_gaps(result, reference[result.trial.series]))
+    rule.gaps.extend(_series_input_gaps(tallies))
     unidentified = [result for result in counted if result.held and not result.identity.programs]
     if missing := [str(result.trial) for result in unidentified if result.identity.files is not None]:
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
@@ -273,6 +261,30 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         release = ", ".join(programs) or "programs not recorded"
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
     return rule
+
+
+def _trial_input_gaps(result: Result, expected: Identity) -> Iterator[str]:
+    """Describe how a trial's inputs differ from ``expected``, and those that changed while it ran."""
+    actual = result.identity
+    if result.failed_start and set(actual.programs) <= set(expected.programs):
+        actual = replace(actual, programs=())  # some nodes never ran
+    if changes := differences(expected, actual):
+        yield f"{result.trial} ran with other inputs than the scenario's other trials: {short_list(changes)}"
+    if changes := [name for name, file in (result.identity.files or {}).items() if file.replaced]:
+        yield f"{short_list(changes)} changed while {result.trial} ran"
+
+
+def _series_input_gaps(tallies: Sequence[Tally]) -> Iterator[str]:
+    """Describe each pair of series whose inputs conflict."""
+    # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
+    distinct_tallies = {(tally.series.shares, tally.identity.contents()): tally for tally in tallies}
+    for first, second in combinations(distinct_tallies.values(), 2):
+        # Series on different existing networks, or on an existing and a new one, are not compared.
+        if first.series.shares != second.series.shares:
+            continue
+        if changes := conflicts(first.identity, second.identity):
+            names = f"{first.series.name} and {second.series.name}"
+            yield f"{names} ran with different inputs: {short_list(changes)}"
 
 
 def records(gate: Gate, results: Sequence[Result], problems: Sequence[str]) -> Rule:

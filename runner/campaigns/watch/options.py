@@ -44,14 +44,12 @@ def hours(text: str) -> tuple[int, int]:
     match = re.fullmatch(r"(\d\d?):(\d\d) ?[-–] ?(\d\d?):(\d\d)", text)
     if match:
         start_hour, start_minute, end_hour, end_minute = map(int, match.groups())
-        if (
-            max(start_hour, end_hour) <= 24
-            and max(start_minute, end_minute) < 60
-            and max(start_hour * 60 + start_minute, end_hour * 60 + end_minute) <= 1440
-        ):
-            begins, ends = (start_hour * 60 + start_minute) % 1440, end_hour * 60 + end_minute
-            if begins != ends % 1440:  # equal times could mean no time or the whole day
-                return begins, ends
+        start = start_hour * 60 + start_minute
+        end = end_hour * 60 + end_minute
+        are_valid_times = max(start_minute, end_minute) < 60 and max(start, end) <= 1440
+        # Equal times could mean no time or the whole day.
+        if are_valid_times and start % 1440 != end % 1440:
+            return start % 1440, end
     raise ValueError(f"invalid hours '{text}': expected a range such as 22:00-06:00")
 
 

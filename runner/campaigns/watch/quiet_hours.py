@@ -56,7 +56,8 @@ class QuietHours:
     def _windows(self, start: datetime) -> Iterator[TrialWindow]:
         """Yield the allowed windows. Scanning minute by minute in UTC handles DST without special cases."""
         at = start.astimezone(UTC)
-        horizon, opens_at = at + SEARCH_HORIZON, None
+        horizon = at + SEARCH_HORIZON
+        opens_at = None  # the start of the current window; None during quiet hours
         while at < horizon:
             if self.is_quiet(at):
                 if opens_at is not None:

@@ -60,10 +60,19 @@ class WatchScheduler:
         trials: Callable[[], TrialProcesses] = TrialProcesses,
         options: RunOptions | None = None,
     ) -> None:
-        self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
-        self._budgets, self._retention, self._limits = budgets, kept, limits or {}
-        self._arguments, self._on_trial, self._note, self._on_wait = list(words), on_trial, note, waits
-        self._now, self._trials, self._options = now, trials, options or RunOptions()
+        self._series = {s.name: s for s in series}
+        self._history = history
+        self._pace = pace
+        self._budgets = budgets
+        self._retention = kept
+        self._limits = limits or {}
+        self._arguments = list(words)
+        self._on_trial = on_trial
+        self._note = note
+        self._on_wait = waits
+        self._now = now
+        self._open_processes = trials
+        self._options = options or RunOptions()
         self._inputs: dict[str, trial_identity.Identity] = {}
         self.spent = ""
         """Why the error budget is exhausted; empty if it is not."""
@@ -74,7 +83,7 @@ class WatchScheduler:
 
     def run(self) -> None:
         """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
-        with locked(self._history.path, self._note) as lock, self._trials() as processes:
+        with locked(self._history.path, self._note) as lock, self._open_processes() as processes:
             processes.inherited = (lock,)
             pool = TrialPool(processes, words=self._arguments, note=self._note)
             self._recover()
@@ -154,7 +163,8 @@ class WatchScheduler:
     def _run_trial(self, trial: GateTrial, window: TrialWindow, pool: TrialPool) -> None:
         """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
         self._refuse_full_disk()
-        began, series = self._now(), self._series[trial.series]
+        began = self._now()
+        series = self._series[trial.series]
         available_s = window.left_s(began) - HEAL_S
         is_shortened = available_s < self._limits.get(trial.series, float("inf"))
         options = replace(self._options, timeout_s=available_s if is_shortened else None)
@@ -166,7 +176,8 @@ class WatchScheduler:
         if not exits:
             return  # a signal came first
         ended = self._now()
-        result = self._result(trial, exits[0], earlier_folders)
+        trial_exit = exits[0]
+        result = self._result(trial, trial_exit, earlier_folders)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
@@ -176,11 +187,11 @@ class WatchScheduler:
         if is_shortened and result.outcome == "inconclusive" and result.took_s >= available_s:
             result = replace(result, unhealthy=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")
-        elif exits[0].code == BAD_INPUT or (exits[0].code > 0 and not result.run):
+        elif trial_exit.code == BAD_INPUT or (trial_exit.code > 0 and not result.run):
             self._refuse_full_disk()
             # The files were valid at the start, so the set of nodes has changed. The second-last line has
             # details.
-            last_lines = exits[0].err.strip().splitlines()[-2:]
+            last_lines = trial_exit.err.strip().splitlines()[-2:]
             result = replace(
                 result, unhealthy=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons
             )

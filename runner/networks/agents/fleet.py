@@ -279,16 +279,7 @@ class Fleet:
             with self._placement_lock:
                 return self._request(do, fields, options)
         if do in SYNCHRONIZED_REQUESTS and self.several:
-            # All hosts get the same start time and the same random marker.
-            fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
-            # Heartbeats (``watch``) and reachability scans (``sweep``) need the routes around firewalls.
-            if do != "observe" and self.probe_routes.routed:
-                fields["routes"] = self.probe_routes.rows()
-            # A new heartbeat watch or sampling request discards the state of the previous one.
-            if do == "watch":
-                self._heartbeats = Heartbeats()
-            elif do == "observe":
-                self._samples = None
+            self._prepare_synchronized(do, fields)
         # gRPC queries, and changes to the polled queries once gRPC is in use, need protobuf translation.
         has_grpc = any("grpc" in query for field in ("gets", "fetch") for query in fields.get(field) or ())
         if has_grpc or (self._grpc is not None and do in ("observe", "heights", "amend")):
@@ -305,27 +296,31 @@ class Fleet:
         self._grpc = self._grpc or GrpcTranslator(send)
         return self._grpc
 
+    def _prepare_synchronized(self, do: str, fields: dict[str, Any]) -> None:
+        """Add to ``fields`` what several hosts need to start a request together, and drop outdated state."""
+        # All hosts get the same start time and the same random marker.
+        fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
+        # Heartbeats (``watch``) and reachability scans (``sweep``) need the routes around firewalls.
+        if do != "observe" and self.probe_routes.routed:
+            fields["routes"] = self.probe_routes.rows()
+        # A new heartbeat watch or sampling request discards the state of the previous one.
+        if do == "watch":
+            self._heartbeats = Heartbeats()
+        elif do == "observe":
+            self._samples = None
+
     def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
         """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError.
 
         ``do`` is the request type, ``fields`` its payload, and ``options`` holds transport options such as
         the timeout.
         """
-        requests: dict[str, Callable[[], Any]] = {}
         # ``observe`` replaces the polled queries. Later requests name them by key, so remember their nodes.
         if do == "observe":
             self._node_of = {
                 query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
             }
-        host_of = self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
-        for host in self._hosts.values():
-            host_fields = routing.request_for_host(do, fields, host.name, host_of)
-            if host_fields is not None:
-                requests[host.name] = host.prepare_request(do, host_fields, **options)
-        # A request that involves no particular host goes to the first one.
-        if not requests:
-            host = next(iter(self._hosts.values()))
-            requests[host.name] = host.prepare_request(do, fields, **options)
+        requests = self._split_request(do, fields, options)
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
         replies, errors = self._send_all(requests)
@@ -352,6 +347,22 @@ class Fleet:
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
             )
         return routing.merge(do, converted, self._node_order(), self.host_of)
+
+    def _split_request(
+        self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]
+    ) -> dict[str, Callable[[], Any]]:
+        """Return each involved host's part of a request, ready to be sent."""
+        requests: dict[str, Callable[[], Any]] = {}
+        host_of = self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
+        for host in self._hosts.values():
+            host_fields = routing.request_for_host(do, fields, host.name, host_of)
+            if host_fields is not None:
+                requests[host.name] = host.prepare_request(do, host_fields, **options)
+        # A request that involves no particular host goes to the first one.
+        if not requests:
+            host = next(iter(self._hosts.values()))
+            requests[host.name] = host.prepare_request(do, fields, **options)
+        return requests
 
     def close(self) -> None:
         """Close the links to all agents."""

@@ -30,11 +30,11 @@ class ProbeRoutes:
 
     def rows(self) -> list[list[Any]]:
         """Return the ``routes`` field: rows of sender, receiver, IP protocol and [address, port] targets."""
-        # A target is (protocol, address, port), and all targets of a pair have the same protocol.
-        return [
-            [*pair, targets[0][0], [list(target[1:]) for target in targets]]
-            for pair, targets in self.routed.items()
-        ]
+        rows: list[list[Any]] = []
+        for (sender, receiver), targets in self.routed.items():
+            protocol, _, _ = targets[0]  # all targets of a pair have the same protocol
+            rows.append([sender, receiver, protocol, [[address, port] for _, address, port in targets]])
+        return rows
 
 
 def survey_routes(

@@ -38,15 +38,9 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         host_fields["changes"] = [_change_for_host(change, host, host_of) for change in fields["changes"]]
         return host_fields
     involves_host = True
-    # A reachability scan (``sweep``) keeps all its nodes. A node is given by its name or its description.
+    # A reachability scan (``sweep``) keeps all its nodes.
     if fields.get("nodes") is not None and do != "sweep":
-        nodes = fields["nodes"]
-        host_nodes = [
-            node for node in nodes if host_of(node if isinstance(node, str) else node["name"]) == host
-        ]
-        host_fields["nodes"] = (
-            {node: nodes[node] for node in host_nodes} if isinstance(nodes, Mapping) else host_nodes
-        )
+        host_fields["nodes"] = _nodes_on_host(fields["nodes"], host, host_of)
         involves_host = bool(host_fields["nodes"])
     # ``gets`` are one-off queries. ``fetch`` lists polled queries; even a host without any must sample.
     for field in ("gets", "fetch"):
@@ -79,6 +73,13 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         ]
         involves_host = do != "measure" or bool(host_fields["pairs"])
     return host_fields if involves_host else None
+
+
+def _nodes_on_host(nodes: Collection[Any], host: str, host_of: HostOf) -> dict[str, Any] | list[Any]:
+    """Reduce a mapping by node name, or a list of node names or descriptions, to one host's nodes."""
+    if isinstance(nodes, Mapping):
+        return {name: value for name, value in nodes.items() if host_of(name) == host}
+    return [node for node in nodes if host_of(node if isinstance(node, str) else node["name"]) == host]
 
 
 def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> dict[str, list[str]]:
@@ -191,7 +192,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     }
     listening = {node: ports for table in parts for node, ports in table.get("listening", {}).items()}
     remote_streams = _with_inner_ports(remote_streams, listening)
-    connections: dict[tuple[str, str], list[int]] = {}
+    connections: dict[tuple[str, str], tuple[int, int]] = {}
     half_open: dict[tuple[str, str], None] = {}
     for (local, remote, ports), (ack_ms, acked) in remote_streams.items():
         local_port, _, remote_port = ports.partition(">")
@@ -200,12 +201,12 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
         if peer_end is None:
             half_open[pair] = None
         elif pair[0] == local:  # both ends list the connection; count it once
-            # An edge is [ack_ms, acked]. A connection takes the larger ack_ms of its two ends; a pair takes
-            # the smallest of its connections, and the sum of acked.
+            # A connection takes the larger ack_ms of its two ends; a pair takes the smallest of its
+            # connections, and the sum of acked.
             peer_ack_ms, peer_acked = peer_end
             connection_ack_ms = max(ack_ms, peer_ack_ms)
-            edge = connections.setdefault(pair, [connection_ack_ms, 0])
-            edge[0], edge[1] = min(edge[0], connection_ack_ms), edge[1] + acked + peer_acked
+            pair_ack_ms, pair_acked = connections.get(pair, (connection_ack_ms, 0))
+            connections[pair] = (min(pair_ack_ms, connection_ack_ms), pair_acked + acked + peer_acked)
     edges = [[*pair, *edge] for pair, edge in connections.items()]
     half_open_pairs = [list(pair) for pair in half_open if pair not in connections]
     return {

@@ -373,17 +373,18 @@ def _removal_commands(engine: DockerEngine, name: str) -> list[list[str]]:
     def labelled(*listing: str, label: str = LABEL) -> list[str]:
         return engine.run(*listing, "--quiet", "--filter", f"label={label}={name}").split()
 
-    volumes, marker_prefix = labelled("volume", "ls"), name + OWNS
+    volumes = labelled("volume", "ls")
+    # A marker volume names an anonymous volume, which cannot have a label itself.
+    marker_prefix = name + OWNS
+    anonymous_volumes = [
+        volume.removeprefix(marker_prefix) for volume in volumes if volume.startswith(marker_prefix)
+    ]
     # The containers of hooks have only Compose's label, whose value is just as unique.
     containers = sorted({*labelled("ps", "--all"), *labelled("ps", "--all", label=PROJECT)})
     steps = (
         (["rm", "--force", "--volumes"], containers),
         (["network", "rm"], labelled("network", "ls")),
-        # A marker volume names an anonymous volume, which cannot have a label itself.
-        (
-            ["volume", "rm", "--force"],
-            [volume.removeprefix(marker_prefix) for volume in volumes if volume.startswith(marker_prefix)],
-        ),
+        (["volume", "rm", "--force"], anonymous_volumes),
         (["volume", "rm"], volumes),
     )
     return [[*arguments, *ids] for arguments, ids in steps if ids]

@@ -41,7 +41,8 @@ class ComposeDriver(DockerDriver):
         super().__init__(network, folder=folder)
         self._starter = starter
         self._progress = threading.Condition()
-        self._starts, self._last_start = 0, float("-inf")
+        self._starts = 0
+        self._last_start = float("-inf")
         """The number of starts in progress, and when the last one ended."""
         self._is_closing = False
 
@@ -71,10 +72,10 @@ class ComposeDriver(DockerDriver):
         starts = "all" if self._starter.needs_every_start(node.name) else "first"
         return {**super()._described(node), "runner_starts": starts}
 
-    def _replaced(self, name: str, by: str) -> None:
+    def _record_replacement(self, name: str, container_id: str) -> None:
         """Record a node's new container, and wake the starts that wait for it."""
         with self._progress:
-            super()._replaced(name, by)
+            super()._record_replacement(name, container_id)
             self._progress.notify_all()
 
     def _handle_agent_event(
@@ -101,7 +102,8 @@ class ComposeDriver(DockerDriver):
                 self._on_event({"event": "driver_error", "text": f"{node} could not be started: {cause}"})
         finally:
             with self._progress:
-                self._starts, self._last_start = self._starts - 1, time.monotonic()
+                self._starts -= 1
+                self._last_start = time.monotonic()
                 self._progress.notify_all()
 
     def _start(self, node: str) -> None:

@@ -44,18 +44,21 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     """
     project = os.path.dirname(files[0])
     paths = {os.path.join(project, ".env")}
-    pending, visited = [(file, project) for file in files], set(map(os.path.realpath, files))
+    pending = [(file, project) for file in files]
+    visited = set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
         # ``keys`` is the path of mapping keys that leads to the YAML scalar ``node``.
         for keys, node in _scalars(file, _SKIPPED):
             text = node.value
             is_mount = keys[-1] in _MOUNT_KEYS and text.startswith(".")
-            if not (is_mount or keys[-1] in _PATH_KEYS) or os.path.isabs(text):
+            is_path = is_mount or keys[-1] in _PATH_KEYS
+            if not is_path or os.path.isabs(text):
                 continue
             # A mount may be written as SOURCE:TARGET.
             path = os.path.normpath(os.path.join(base, text.partition(":")[0]))
-            if os.path.commonpath([path, project]) == path or not os.path.exists(path):
+            contains_project = os.path.commonpath([path, project]) == path
+            if contains_project or not os.path.exists(path):
                 continue
             paths.add(path)
             # Included and extended Compose files are scanned too, each once.
@@ -92,7 +95,8 @@ def variables_of(files: Sequence[str]) -> set[str]:
     """
     project = os.path.dirname(files[0])
     names, env_files = set(_IMPLICIT), set()
-    pending, visited = [(file, project) for file in files], set(map(os.path.realpath, files))
+    pending = [(file, project) for file in files]
+    visited = set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
         env_files.add(os.path.join(base, ".env"))

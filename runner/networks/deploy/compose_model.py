@@ -152,12 +152,15 @@ def tasks(model: Model) -> dict[str, bool]:
     }
     result = {}
     for key, service in model["services"].items():
-        policy, check = restart_policy(service), service.get("healthcheck", {})
+        policy = restart_policy(service)
+        check = service.get("healthcheck", {})
         has_check = bool(check) and not check.get("disable") and check.get("test") != ["NONE"]
         is_server = has_check or service.get("ports") or service.get("expose") or sidecars(model, {key})
         is_explicit = "restart" in service or "restart_policy" in service.get("deploy", {})
-        if key in awaited or (policy in ("no", "on-failure") and not is_server):
-            result[key] = key in awaited or (policy == "no" and is_explicit)
+        if key in awaited:
+            result[key] = True
+        elif policy in ("no", "on-failure") and not is_server:
+            result[key] = policy == "no" and is_explicit
     return result
 
 

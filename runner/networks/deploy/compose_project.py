@@ -80,9 +80,12 @@ class ComposeProject:
         Helpers are containers that are not nodes. ``tasks`` maps the services that may be meant to exit to
         whether they are declared so. Services that are allowed to fail are not awaited.
         """
-        backend, began, reported = self._backend, time.monotonic(), set[str]()
+        backend = self._backend
+        began = time.monotonic()
+        reported: set[str] = set()
         while True:
-            containers, waited_s = self.containers(), time.monotonic() - began
+            containers = self.containers()
+            waited_s = time.monotonic() - began
             non_nodes = [
                 (service_of(container.labels), container)
                 for container in containers
@@ -189,7 +192,8 @@ class ComposeProject:
         says whether all its data is gone.
         """
         planned = self._planned[name]
-        service, digest = planned.labels[SERVICE], self.digests[image or planned.image]
+        service = planned.labels[SERVICE]
+        digest = self.digests[image or planned.image]
         with self._locks[name]:
             self._stop(name)
             others = {container.name: container for container in self.containers()}
@@ -214,21 +218,29 @@ class ComposeProject:
             volumes = {container.name: self._remove(container) for container in (*sidecars, old_container)}
             result = self._storage.wipe(old_container, others.values()) if wipe else Replacement()
             wiped = set(volumes[name].values()) if wipe else set()
-            # Give each removed container a service of its own, with its image and its surviving volumes.
-            model = self._model
-            for member in (name, *self._sidecars(name)):
-                kept_volumes = {
-                    path: volume for path, volume in volumes.get(member, {}).items() if volume not in wiped
-                }
-                image_id = digest if member == name else self.digests[self._planned[member].image]
-                model = compose_model.single_container(
-                    model, self._original_service(member), member, image_id, kept_volumes
-                )
-            self._replaced[name] = model
-            self.up(
-                "--no-deps", "--no-start", *map(self._own_service, (name, *self._sidecars(name))), model=model
-            )
+            self._recreate(name, digest, volumes, wiped)
             return result
+
+    def _recreate(
+        self, name: str, digest: str, volumes: Mapping[str, Mapping[str, str]], wiped: set[str]
+    ) -> None:
+        """Create a removed node, from the image ``digest``, and its sidecars, each as a service of its own.
+
+        ``volumes`` has each container's anonymous volumes by mount point. All but the ``wiped`` are reused.
+        """
+        model = self._model
+        for member in (name, *self._sidecars(name)):
+            kept_volumes = {
+                path: volume for path, volume in volumes.get(member, {}).items() if volume not in wiped
+            }
+            image_id = digest if member == name else self.digests[self._planned[member].image]
+            model = compose_model.single_container(
+                model, self._original_service(member), member, image_id, kept_volumes
+            )
+        self._replaced[name] = model
+        self.up(
+            "--no-deps", "--no-start", *map(self._own_service, (name, *self._sidecars(name))), model=model
+        )
 
     def start(self, name: str, meanwhile: Meanwhile) -> None:
         """Start a node's container, and those of its sidecars that have never run.

@@ -109,7 +109,9 @@ class ComposeStorage:
             source = Path(mount.source)
             # The deployment owns its volumes and its copies of bind mounts. Other paths are the host's.
             is_owned = bool(mount.volume) or source.is_relative_to(self._copies.folder)
-            if not mount.writable or not (is_owned or source.is_dir()):
+            if not mount.writable:
+                continue
+            if not is_owned and not source.is_dir():  # a host's file or socket is not a data directory
                 continue
             if not is_owned or any(
                 source.is_relative_to(other) or other.is_relative_to(source) for other in other_sources

@@ -47,7 +47,8 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
     if another run keeps one of them down.
     """
     settings = network.place
-    prefix, enclave = project or settings.get("deployment"), settings.get("enclave")
+    prefix = project or settings.get("deployment")
+    enclave = settings.get("enclave")
 
     def node_name_of(container: Container) -> str:
         return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
@@ -68,12 +69,11 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
             node_name_of(container): container for container in everyone if selects(group, container)
         }
         if not by_group[group.name]:
-            scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
-            candidates = (
-                [replace(container, name=node_name_of(container)) for container in everyone]
-                if enclave
-                else everyone
-            )
+            scope = f"project '{project}'" if project else project
+            candidates = everyone
+            if enclave:
+                scope = f"enclave '{enclave}'"
+                candidates = [replace(container, name=node_name_of(container)) for container in everyone]
             raise Missing(_no_match_message(group, scope, candidates), group=group.name)
         # Containers must be running, except in a group whose nodes wait for a ``start`` step.
         if group.waits:
@@ -192,7 +192,8 @@ def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple
         for container in groups[group.name].values():
             owner = container.shares.removeprefix("container:")
             owner_text = "the host" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
-            if owner in owners or (container.shares and not group.ports):
-                problem = f"{container.name} shares the network namespace of {owner_text}"
-                remedy = "declare its listening ports, such as ports: {p2p: 7000}"
-                yield group.name, f"{problem}: {'leave one of them out' if owner in owners else remedy}"
+            problem = f"{container.name} shares the network namespace of {owner_text}"
+            if owner in owners:
+                yield group.name, f"{problem}: leave one of them out"
+            elif container.shares and not group.ports:
+                yield group.name, f"{problem}: declare its listening ports, such as ports: {{p2p: 7000}}"

@@ -38,7 +38,7 @@ class DockerDriver(FoundDriver):
         self._node_of: dict[str, str] = {}
         self._agent_docker_command: list[str] = []
         """The ``docker`` command prefix that the agent uses on the engine's host."""
-        self._follower: ContainerWatcher | None = None
+        self._watcher: ContainerWatcher | None = None
         self._agent_container: AgentContainer | None = None
 
     @staticmethod
@@ -77,13 +77,13 @@ class DockerDriver(FoundDriver):
             self._containers.values(),
             lambda name, container_exit: audit.check(self._node_of[name], container_exit),
         )
-        self._follower = ContainerWatcher(self._engine, ids_by_name, self._changed, exits)
+        self._watcher = ContainerWatcher(self._engine, ids_by_name, self._containers_changed, exits)
 
     def close(self) -> list[str]:
         """Heal, disconnect, and remove the agent's container if there is one."""
-        if self._follower is not None:
-            self._follower.end()
-            self._follower = None
+        if self._watcher is not None:
+            self._watcher.end()
+            self._watcher = None
         leftovers = super().close()
         if self._agent_container is not None:
             self._agent_container.remove()
@@ -169,7 +169,7 @@ class DockerDriver(FoundDriver):
 
     # -- container replacement
 
-    def _changed(self, containers: Mapping[str, str | None]) -> None:
+    def _containers_changed(self, containers: Mapping[str, str | None]) -> None:
         """Notify the agent of replaced containers. Raises ConnectionError while disconnected.
 
         ``containers`` maps each container name to its new ID, or to None if it was removed.
@@ -192,15 +192,16 @@ class DockerDriver(FoundDriver):
                 self._on_event({"event": "problem", "at": time.monotonic(), **fields, "unseen": True})
         for name, container_id in containers.items():
             if container_id:
-                self._replaced(self._node_of[name], container_id)
+                self._record_replacement(self._node_of[name], container_id)
 
-    def _replaced(self, name: str, by: str) -> None:
-        """Record that the container with ID ``by`` is now the node.
+    def _record_replacement(self, name: str, container_id: str) -> None:
+        """Record that the container with this ID is now the node.
 
         The engine is not queried, because it would not respond until the container has started.
         """
         old = self._containers[name]
-        self._containers[name] = new = replace(old, id=by, log=old.log.replace(old.id, by))
+        new = replace(old, id=container_id, log=old.log.replace(old.id, container_id))
+        self._containers[name] = new
         if self._agent_container is None:
             self._link_log(name, new)
 

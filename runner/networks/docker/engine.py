@@ -119,9 +119,8 @@ class DockerEngine:
                 raise
             # One missing container fails the whole command, so repeat it with those that still exist.
             existing_ids = set(self.run("ps", "--all", "--quiet", "--no-trunc").split())
-            if not all(
-                len(reference) == 64 for reference in ids
-            ):  # a full ID has 64 digits; others are names
+            has_names = any(len(reference) != 64 for reference in ids)  # a full ID has 64 digits
+            if has_names:
                 existing_ids |= self.ids().keys()
             return self.inspect([reference for reference in ids if reference in existing_ids])
 
@@ -157,9 +156,11 @@ class DockerEngine:
 
 def _parse_container(inspected: Mapping[str, Any]) -> Container:
     """Build a Container from one object in the output of ``docker inspect``."""
-    state, network_mode = inspected["State"], str(inspected["HostConfig"].get("NetworkMode", ""))
+    state = inspected["State"]
+    network_mode = str(inspected["HostConfig"].get("NetworkMode", ""))
     started = state.get("StartedAt")
     health = (state.get("Health") or {}) if state["Status"] == "running" else {}
+    is_starting_to_fail = health.get("Status") == "healthy" and bool(health.get("FailingStreak"))
     return Container(
         id=inspected["Id"],
         name=inspected["Name"].lstrip("/"),
@@ -174,8 +175,7 @@ def _parse_container(inspected: Mapping[str, Any]) -> Container:
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
         restarts=inspected.get("RestartCount", 0),
         is_unhealthy=health.get("Status") == "unhealthy",
-        is_health_pending=health.get("Status") == "starting"
-        or (health.get("Status") == "healthy" and bool(health.get("FailingStreak"))),
+        is_health_pending=health.get("Status") == "starting" or is_starting_to_fail,
         passing=bool(inspected["HostConfig"].get("AutoRemove")),  # started with ``--rm``
         mounts=tuple(
             Mount(mount["Source"], mount["Destination"], mount.get("Name", ""), mount["RW"])

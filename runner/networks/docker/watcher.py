@@ -100,7 +100,8 @@ class ContainerWatcher:
 
         Return True if the stream ended and must be reopened, or False once ``end`` was called.
         """
-        needs_check, partial_line = True, b""
+        needs_check = True
+        partial_line = b""
         while True:
             # Until a check has succeeded, wake up to retry it even if no event arrives.
             timeout_s = RETRY_INTERVAL_S if needs_check else None

@@ -22,8 +22,10 @@ MAX_ENTRIES = 100_000
 """Hosts, counted once for each group that lists them."""
 _MAX_PATTERN = 1000
 _RANGE = re.compile(r"\[(\w*):(\w+)(?::(\d+))?\]")
-_SECTION = re.compile(r"\[([^\]:]+)(?::(\w+))?\]\s*(?:[#;].*)?")
-_WITH_PORT = re.compile(r"\[(?P<ipv6>[\w:.%]*:[\w.%]*)\]:(\d+)|(?P<name>(?:[^:\[\]]|\[[^\]]*\])+):(\d+)")
+_SECTION = re.compile(r"\[(?P<name>[^\]:]+)(?::(?P<kind>\w+))?\]\s*(?:[#;].*)?")
+_WITH_PORT = re.compile(
+    r"\[(?P<ipv6>[\w:.%]*:[\w.%]*)\]:(?P<ipv6_port>\d+)|(?P<name>(?:[^:\[\]]|\[[^\]]*\])+):(?P<port>\d+)"
+)
 _LITERAL = re.compile(r"""("[^"]*"|'[^']*'|-?\d+)\s*(?:#.*)?""")
 """A value in a ``:vars`` section after which Ansible ignores a comment."""
 _DYNAMIC = (
@@ -106,18 +108,18 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         if not line or line[0] in "#;":
             continue
         if line.startswith("["):
-            section = _SECTION.fullmatch(line)  # [NAME] or [NAME:KIND]
-            if section is None or section[2] not in (None, "hosts", "children", "vars"):
-                # A host pattern may begin with a bracket too, as a range or an IPv6 address.
-                if _RANGE.fullmatch(line) or not (_RANGE.match(line) or _WITH_PORT.match(line)):
-                    raise InventoryError(
-                        f"line {number}: '{line}' is not a valid section header: expected [NAME], "
-                        "[NAME:children] or [NAME:vars]"
-                    )
-            else:
-                group_name, section_kind = section[1].strip(), section[2]
+            section = _SECTION.fullmatch(line)
+            if section and section["kind"] in (None, "hosts", "children", "vars"):
+                group_name, section_kind = section["name"].strip(), section["kind"]
                 inventory.groups.setdefault(group_name, Group())
                 continue
+            # A host pattern may begin with a bracket too, as a range or an IPv6 address.
+            is_host_pattern = not _RANGE.fullmatch(line) and (_RANGE.match(line) or _WITH_PORT.match(line))
+            if not is_host_pattern:
+                raise InventoryError(
+                    f"line {number}: '{line}' is not a valid section header: expected [NAME], "
+                    "[NAME:children] or [NAME:vars]"
+                )
         group = inventory.groups[group_name]
         if section_kind == "vars":
             key, _, value = line.partition("=")
@@ -174,8 +176,8 @@ class _Inventory:
         """Add the hosts of a pattern. A port in the pattern counts only where a host first appears."""
         port = {}
         if len(pattern) <= _MAX_PATTERN and (match := _WITH_PORT.fullmatch(pattern)):
-            # Group 2 is the port of ``[IPV6]:PORT``, and group 4 that of ``NAME:PORT``.
-            pattern, port = match["ipv6"] or match["name"], {"ansible_port": match[2] or match[4]}
+            pattern = match["ipv6"] or match["name"]
+            port = {"ansible_port": match["ipv6_port"] or match["port"]}
         for host in self._expand(pattern):
             if host.count(":") == 1:  # a valid port was removed above, and an IPv6 address has more colons
                 raise InventoryError(f"host '{host}': '{host.partition(':')[2]}' is not a valid port")
@@ -191,10 +193,14 @@ class _Inventory:
         # ``parts`` alternates between literal text and a range's values. ``count`` is the size of their
         # product, which is checked before any name is built.
         parts: list[list[str]] = []
-        count, consumed = 1, 0
+        count = 1
+        consumed = 0
         for match in _RANGE.finditer(pattern):
-            parts += [[pattern[consumed : match.start()]], list(islice(_expand_range(match), MAX_HOSTS + 1))]
-            count, consumed = count * len(parts[-1]), match.end()
+            literal = pattern[consumed : match.start()]
+            values = list(islice(_expand_range(match), MAX_HOSTS + 1))
+            parts += [[literal], values]
+            count *= len(values)
+            consumed = match.end()
             if count > MAX_HOSTS:
                 raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"

@@ -136,13 +136,15 @@ def _machine(
         raise InventoryError(
             f"node '{node}' has no metadata '{source.zone}' to read its zone from (available: {available})"
         )
+    if source.tagged_address:
+        no_address_reason = f"it has no tagged address '{source.tagged_address}'"
+    else:
+        no_address_reason = "its Address field is empty"
     return Machine(
         name=to_host_name(node),
         source=f"node {node} in {datacenter}, {_health(entries)}",
         address=str(address or ""),
-        lacks=f"it has no tagged address '{source.tagged_address}'"
-        if source.tagged_address
-        else "its Address field is empty",
+        lacks=no_address_reason,
         user=source.user,
         zone=labels[source.zone] if source.zone else datacenter,
         groups=tuple(dict.fromkeys(str(tag) for service in services for tag in service.get("Tags") or ())),

@@ -196,14 +196,7 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
     addresses = (_bare_address(text) for path in address_paths for text in _strings_at(resource.values, path))
     # An attribute that the user chose is trusted, even if its address is not routable.
     usable = (text for text in addresses if source.address or _is_routable(text))
-    sensitive_keys = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
-    labels_key = type_schema.get("labels", "")
-    label_values = resource.values.get(labels_key) if labels_key not in sensitive_keys else None
-    tags = (
-        _strings_at(resource.values, type_schema["tags"])
-        if "tags" in type_schema and type_schema["tags"] not in sensitive_keys
-        else ()
-    )
+    labels, tags = _labels_and_tags(resource, type_schema)
     # A machine's groups include its module and its resource (``of``), with and without instance keys.
     terraform_paths = (
         resource.module,
@@ -220,11 +213,22 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
         zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (*terraform_paths, *tags) if group)),
-        labels={str(label): str(label_value) for label, label_value in label_values.items()}
-        if isinstance(label_values, dict)
-        else {},
+        labels=labels,
         default_name=default_name,
     )
+
+
+def _labels_and_tags(resource: _Resource, type_schema: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:
+    """Return a resource's labels and its tags. Either is empty if its attribute is sensitive."""
+    sensitive_keys = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
+    labels: dict[str, str] = {}
+    labels_key = type_schema.get("labels", "")
+    if labels_key not in sensitive_keys and isinstance(values := resource.values.get(labels_key), dict):
+        labels = {str(label): str(value) for label, value in values.items()}
+    tags: list[str] = []
+    if "tags" in type_schema and type_schema["tags"] not in sensitive_keys:
+        tags = list(_strings_at(resource.values, type_schema["tags"]))
+    return labels, tags
 
 
 def _name(resource: _Resource, attributes: Sequence[str]) -> str:

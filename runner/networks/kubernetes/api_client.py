@@ -225,9 +225,9 @@ class Cluster:
         from kubernetes.stream.ws_client import create_websocket
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        parameters = [("command", argument) for argument in argv] + (
-            [("container", container)] if container else []
-        )
+        parameters = [("command", argument) for argument in argv]
+        if container:
+            parameters.append(("container", container))
         query = urlencode([*parameters, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
         url = "ws" + self._config.host.removeprefix("http") + path

@@ -221,7 +221,9 @@ class ChaosMesh:
 
     def _remove(self, names: Collection[str], within_s: float) -> list[str]:
         """Delete resources and return those that remain after ``within_s``. Raises ApiError."""
-        deadline, deleted, remaining = time.monotonic() + within_s, set[str](), set(names)
+        deadline = time.monotonic() + within_s
+        deleted: set[str] = set()
+        remaining = set(names)
         while remaining:
             with contextlib.suppress(Unreachable):
                 for name in remaining - deleted:

@@ -127,6 +127,7 @@ def last_failure(resource: Mapping[str, Any]) -> str:
     failed = [
         event for record in records for event in record.get("events") or () if event.get("type") == "Failed"
     ]
-    return (
-        str(max(failed, key=lambda event: str(event.get("timestamp"))).get("message", "")) if failed else ""
-    )
+    if not failed:
+        return ""
+    latest = max(failed, key=lambda event: str(event.get("timestamp")))
+    return str(latest.get("message", ""))

@@ -58,8 +58,12 @@ class ContainerFailures:
         teardown: TeardownClock | None = None,
         is_delete_hook: Callable[[Json], bool] = lambda pod: False,
     ) -> None:
-        self._teardown, self._is_delete_hook = teardown or TeardownClock(), is_delete_hook
-        self._ledger, self._groups, self._flush, self._output = ledger, groups, flush, output
+        self._teardown = teardown or TeardownClock()
+        self._is_delete_hook = is_delete_hook
+        self._ledger = ledger
+        self._groups = groups
+        self._flush = flush
+        self._output = output
         self.sees_jobs = True
         """False without the permission to watch Jobs; their results are then inferred from their pods."""
         self._pods: dict[str, Json] = {}
@@ -189,6 +193,13 @@ class ContainerFailures:
                     yield container, f"it has not started: {reason}"
                 elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
                     yield container, "it is not ready: its readiness or startup probe does not pass"
+        yield from self._uncreated_pods(warnings)
+
+    def _uncreated_pods(self, warnings: Sequence[Json]) -> Iterator[tuple[Container, str]]:
+        """Yield a container and a cause for each controller that cannot create a pod.
+
+        ``warnings`` are the namespace's warning events, oldest first.
+        """
         create_failures = {
             warning["involvedObject"].get("uid"): warning
             for warning in warnings
@@ -221,7 +232,9 @@ class ContainerFailures:
 
     def _non_node_containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
         """Yield each container that is not known to be a node, with its specification and its status."""
-        pod, job, status = pods.read(item), _job_uid(item), item.get("status", {})
+        pod = pods.read(item)
+        job = _job_uid(item)
+        status = item.get("status", {})
         group = self._group_of(pod)
         node_container_name = node_container.identify(group, pod) if group else None
         owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload_name
@@ -249,19 +262,7 @@ class ContainerFailures:
         counting restarts.
         """
         current_exit = status.get("state", {}).get("terminated")
-        records = [
-            termination
-            for termination in (status.get("lastState", {}).get("terminated"), current_exit)
-            if termination
-        ]
-        # The kubelet invents a record without an ID for a container that it no longer finds.
-        new_exits = [
-            termination
-            for termination in records
-            if termination.get("containerID") and _container_id(termination) not in history.seen
-        ]
-        # Both records may describe the same instance.
-        new_exits = list({_container_id(record): record for record in new_exits}.values())
+        new_exits = _new_exits(status, history)
         history.seen |= set(map(_container_id, new_exits))
         exit_count = pods.exits_of(status)[0] if new_exits else history.exits
         skipped = exit_count - history.exits - len(new_exits)  # the exits that no status has shown
@@ -404,6 +405,18 @@ def _always_restarts(item: Json, container: Container) -> bool:
 
 def _has_succeeded(status: Json) -> bool:
     return bool(status.get("state", {}).get("terminated", {}).get("exitCode") == 0)
+
+
+def _new_exits(status: Json, history: _History) -> list[Json]:
+    """Return the termination records in a container's status that ``history`` has not seen, oldest first."""
+    records = (status.get(key, {}).get("terminated") for key in ("lastState", "state"))
+    by_instance = {  # both records may describe the same instance
+        _container_id(record): record
+        for record in records
+        # The kubelet invents a record without an ID for a container that it no longer finds.
+        if record and record.get("containerID")
+    }
+    return [record for instance, record in by_instance.items() if instance not in history.seen]
 
 
 def _was_shut_down(item: Json, container: Container, record: Json, is_current: bool) -> bool:

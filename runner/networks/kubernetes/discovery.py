@@ -95,10 +95,7 @@ def _no_match_message(group: Group, namespace: str, pods: Sequence[Pod]) -> str:
     selectors = [
         f"{method} '{text}'" for method, text in group.find.items() if method not in ("labels", "container")
     ]
-    # ``workload`` is the (kind, name) of a pod's controller; both are empty for a bare pod.
-    available = sorted(
-        {f"{pod.workload[0]} {pod.workload[1]}" if pod.workload[0] else pod.name for pod in pods}
-    )
+    available = sorted({" ".join(pod.workload) if pod.workload_kind else pod.name for pod in pods})
     listing = f"available: {join_names(available) or 'none'}"
     return f"no pod matches {' and '.join([*selectors, *labels])} in namespace '{namespace}'; {listing}"
 
@@ -134,13 +131,14 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
 
     Pods in CrashLoopBackOff after kills are awaited instead, unless the group selects a specific container.
     """
-    # ``wrong`` says why a pod is not running. A group that ``waits`` starts later by design.
-    not_running = [
-        f"{pod.name} ({pod.wrong})"
-        for group in network.groups
-        for pod in groups[group.name].values()
-        if pod.wrong and not group.waits and not (pod.awaits_restart and "container" not in group.find)
-    ]
+    not_running = []
+    for group in network.groups:
+        if group.waits:  # it starts later by design
+            continue
+        for pod in groups[group.name].values():
+            is_awaited = pod.awaits_restart and "container" not in group.find
+            if pod.wrong and not is_awaited:
+                not_running.append(f"{pod.name} ({pod.wrong})")
     if not_running:
         yield f"not running: {join_names(not_running)}: all pods must be running before a trial"
 

@@ -46,18 +46,20 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         cluster = Cluster(str(place.get("context", "")) if place else current_context())
         version, _ = cluster.about()
         denied = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
-        denied += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
-        for_helm = list(rbac.missing_for_helm(cluster, agent_namespace(place))) if deploys else []
+        for_helm: list[str] = []
+        if deploys:
+            denied += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism)
+            for_helm += rbac.missing_for_helm(cluster, agent_namespace(place))
     except NetworkError as error:
         yield Capability("cluster", ok=False, needed=True, detail=str(error))
         return
     yield Capability(
         "cluster", ok=True, needed=True, detail=f"context '{cluster.context}' responds, Kubernetes {version}"
     )
-    scope = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
-    remedy = "ask the cluster administrator to run: " + GRANT_COMMAND.format(
-        f"{scope}{f' --mechanism {mechanism}' if mechanism else ''}"
-    )
+    flags = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
+    if mechanism:
+        flags += f" --mechanism {mechanism}"
+    remedy = "ask the cluster administrator to run: " + GRANT_COMMAND.format(flags)
     yield Capability(
         "rights",
         ok=not denied,

@@ -74,7 +74,7 @@ class KubernetesDriver(FoundDriver):
         self._cluster: Cluster
         self._agents: AgentPods | None = None
         self._namespace_lock: NamespaceLock | None = None
-        self._follower: PodWatcher | None = None
+        self._watcher: PodWatcher | None = None
         self._mesh: ChaosMesh | None = None
         self._unreported: dict[str, Pod] = {}
         """Pod replacements to report once the connection to their host is restored."""
@@ -118,7 +118,7 @@ class KubernetesDriver(FoundDriver):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Repeat discovery, lock the namespace, deploy agents, and attach them to the pods."""
         self._lease_s, self._on_event = lease_s, on_event
-        audit = ExitAudit(self._heard, lambda: self.link)
+        audit = ExitAudit(self._handle_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
         # Report the pods in which the node's container cannot be identified.
         ambiguous_nodes = [name for name, container in self._containers.items() if container is None]
@@ -128,13 +128,14 @@ class KubernetesDriver(FoundDriver):
         exits = PodExits(audit, self._discovered.pods, self._containers)
         if "deployment" in self.network.place:  # this run deployed the pods, so any earlier exit counts
             audit.report_deployment_exits(exits.exited_nodes)
-        self._follower = PodWatcher(
-            self._cluster, self._namespace, self._discovered, self._changed, exits.update
+        self._watcher = PodWatcher(
+            self._cluster, self._namespace, self._discovered, self._pod_changed, exits.update
         )
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
-        deadline, reported = time.monotonic() + MAX_BACKOFF_S, ""
+        deadline = time.monotonic() + MAX_BACKOFF_S
+        reported = ""
         while backed_off := [name for name in self._pods if self._pod_of(name).awaits_restart]:
             text = (
                 f"waiting for {join_names(backed_off)}: in CrashLoopBackOff after being killed "
@@ -153,13 +154,13 @@ class KubernetesDriver(FoundDriver):
 
     def _pod_of(self, name: str) -> Pod:
         """Return the node's current pod."""
-        return self._follower.pod_of(name) if self._follower else self._pods[name]
+        return self._watcher.pod_of(name) if self._watcher else self._pods[name]
 
     def close(self) -> list[str]:
         """Heal, remove the agents, and release the namespace lock."""
-        if self._follower is not None:
-            self._follower.end()
-            self._follower = None
+        if self._watcher is not None:
+            self._watcher.end()
+            self._watcher = None
         leftovers = super().close()
         cleanups = (  # each is None if ``open`` did not create that part
             self._mesh and self._mesh.end,
@@ -283,7 +284,7 @@ class KubernetesDriver(FoundDriver):
 
     # -- pod replacement
 
-    def _heard(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         """Forward an agent's event, after starting any work that it calls for in a new thread.
 
         This runs in a link's thread, which must not block.
@@ -298,14 +299,14 @@ class KubernetesDriver(FoundDriver):
         elif event["event"] == "link" and event["back"] is not None:
             unreported, self._unreported = self._unreported, {}
             for name, pod in unreported.items():
-                threading.Thread(target=self._changed, args=(name, pod), daemon=True).start()
+                threading.Thread(target=self._pod_changed, args=(name, pod), daemon=True).start()
         self._on_event(event)
 
     def _renew(self, name: str) -> None:
         """Replace a pod whose processes the ``restart`` fault has terminated."""
-        if (follower := self._follower) is not None:
+        if (watcher := self._watcher) is not None:
             try:
-                self._cluster.renew(follower.pod_of(name).name, self._namespace)
+                self._cluster.renew(watcher.pod_of(name).name, self._namespace)
             except NetworkError as error:
                 text = f"the pod of {name} was not replaced: {error}"
                 fields = {"text": text, "node": name, "command": "start"}
@@ -317,15 +318,15 @@ class KubernetesDriver(FoundDriver):
         This applies only if a controller will replace the pod and it has no emptyDir data to lose.
         """
         deadline = time.monotonic() + BACKOFF_REPORT_TIMEOUT_S
-        while (follower := self._follower) is not None and time.monotonic() < deadline:
-            pod = follower.pod_of(name)
+        while (watcher := self._watcher) is not None and time.monotonic() < deadline:
+            pod = watcher.pod_of(name)
             if pod.is_in_backoff and pod.is_replaceable and not pod.keeps_data:
                 with contextlib.suppress(NetworkError):  # the pod still restarts after its backoff
                     self._cluster.renew(pod.name, self._namespace)
                 return
             time.sleep(0.1)
 
-    def _changed(self, name: str, pod: Pod | None) -> None:
+    def _pod_changed(self, name: str, pod: Pod | None) -> None:
         """Notify the agents that a node's pod has changed; called from a background thread."""
         try:
             if pod is None or pod.host == self.link.host_of(name):

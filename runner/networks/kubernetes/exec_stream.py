@@ -54,7 +54,8 @@ class FrameParser:
         self._buffer += data
         while len(self._buffer) >= 2:
             # The low 7 bits of the second byte are the size, and the low 4 bits of the first the opcode.
-            size, header_size = self._buffer[1] & 0x7F, 2
+            size = self._buffer[1] & 0x7F
+            header_size = 2
             # 126 and 127 announce a length field of 2 and 8 bytes.
             if size > 125:
                 header_size += 2 if size == 126 else 8
@@ -133,8 +134,8 @@ class ExecStream:
     def _poll_once(self) -> bool:
         """Wait for I/O, and relay data once between the caller's pipes and the WebSocket.
 
-        Return False when the stream is finished or aborted. Raises OSError on disconnect. An end is not read
-        while the buffer that it fills is full.
+        Return False when the stream is finished or aborted. Raises OSError on disconnect. For backpressure,
+        the input pipe and the socket are read only while their buffers have room.
         """
         poll = select.poll()
         # With an empty event mask, poll still reports that the other end of a pipe was closed.

@@ -26,7 +26,8 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     """
     if network.deploy and "namespace" not in network.place:
         return  # undo records identify deployed namespaces
-    cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
+    cluster = Cluster(str(network.place.get("context", "")))
+    namespace = str(network.place["namespace"])
     location = f"namespace {namespace}"
     lease = cluster.find(LEASES, NAME, namespace)
     spec = (lease or {}).get("spec") or {}
@@ -35,12 +36,8 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
         # A live run is left alone. Its identity reads "run RUN of OWNER".
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
-        yield (
-            location,
-            state_directories.HealResult(
-                holder={"run": run, "owner": owner, "since": spec.get("acquireTime")}
-            ),
-        )
+        holder = {"run": run, "owner": owner, "since": spec.get("acquireTime")}
+        yield location, state_directories.HealResult(holder=holder)
         return
     agents = AgentPods(
         cluster, network.place, run="heal", state=state_of(namespace), complaints=Path(os.devnull)
@@ -59,10 +56,8 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
         undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
-    yield (
-        location,
-        state_directories.HealResult(undone=(*undone, *_replace_backed_off_pods(cluster, namespace))),
-    )
+    undone.extend(_replace_backed_off_pods(cluster, namespace))
+    yield location, state_directories.HealResult(undone=tuple(undone))
 
 
 def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
@@ -80,6 +75,6 @@ def _replace_backed_off_pods(cluster: Cluster, namespace: str) -> Iterator[str]:
     for pod in map(pods.read, cluster.list(PODS, namespace)[0]):
         if pod.awaits_restart and pod.is_replaceable and not pod.keeps_data:
             cluster.renew(pod.name, namespace)
-            yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload[0]} replaces it"
+            yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload_kind} replaces it"
         elif pod.awaits_restart:
             yield f"{pod.name} was kept down: the cluster will restart it within five minutes"

@@ -61,7 +61,8 @@ def _container_obstacle(container: Json) -> Obstacle | None:
         )
     last_exit = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
     restarts = container.get("restartCount", 0)
-    if "running" not in state and not container.get("ready") and (last_exit.get("exitCode") or restarts):
+    is_down = "running" not in state and not container.get("ready")
+    if is_down and (last_exit.get("exitCode") or restarts):
         cause = last_exit.get("message") or last_exit.get("reason")
         text = f"container '{name}' exited with code {last_exit.get('exitCode')} ({cause})"
         is_loop = restarts or reason == CRASH_LOOP_BACKOFF

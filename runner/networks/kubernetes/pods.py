@@ -64,6 +64,12 @@ class Pod:
     """The containers whose last exit was an OOM kill."""
 
     @property
+    def workload_kind(self) -> str:
+        """The kind of the pod's workload, such as ``StatefulSet``; empty if it has none."""
+        kind, _ = self.workload
+        return kind
+
+    @property
     def workload_name(self) -> str:
         """The name of the pod's workload, or its own name if it has none."""
         return self.workload[1] or self.name
@@ -81,12 +87,12 @@ class Pod:
     @property
     def is_replaceable(self) -> bool:
         """Whether deleting the pod creates a replacement; a static pod would only get a new mirror."""
-        return self.workload[0] not in ("", "Node")
+        return self.workload_kind not in ("", "Node")
 
     @property
     def keeps_name(self) -> bool:
         """Whether a replacement pod would have the same name."""
-        return self.workload[0] in ("", "StatefulSet", "Node")
+        return self.workload_kind in ("", "StatefulSet", "Node")
 
 
 def read(item: Mapping[str, Any]) -> Pod:
@@ -217,8 +223,7 @@ def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
 
 def _by_age(pod: Pod) -> tuple[str, str]:
     """Return the key that orders a workload's pods for numbering: by age, or by host for a DaemonSet."""
-    workload_kind, _ = pod.workload
-    return (pod.host if workload_kind == "DaemonSet" else pod.created), pod.name
+    return (pod.host if pod.workload_kind == "DaemonSet" else pod.created), pod.name
 
 
 def node_for(pod: Pod, nodes: Mapping[str, Pod], lost: Sequence[str]) -> str | None:
@@ -232,6 +237,6 @@ def node_for(pod: Pod, nodes: Mapping[str, Pod], lost: Sequence[str]) -> str | N
         return pod.name if pod.name in nodes else None
     free_slots = [node for node in lost if nodes[node].workload == pod.workload]
     on_same_host = [node for node in free_slots if nodes[node].host == pod.host]
-    if pod.workload[0] == "DaemonSet":
+    if pod.workload_kind == "DaemonSet":
         free_slots = on_same_host
     return next(iter([*on_same_host, *free_slots]), None)

@@ -61,7 +61,7 @@ def test_pods_are_never_force_deleted():
     cluster = Deleting()
     pod = read(cluster.list()[0][0])
     driver = KubernetesDriver(Network("kubernetes", (), place={"namespace": "net"}), folder="")
-    driver._cluster, driver._follower = cluster, SimpleNamespace(pod_of=lambda name: pod)
+    driver._cluster, driver._watcher = cluster, SimpleNamespace(pod_of=lambda name: pod)
     driver._renew("v-0")
     driver._hasten("v-0")
     assert [*_replace_backed_off_pods(cluster, "net")] == [

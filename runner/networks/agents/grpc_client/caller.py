@@ -51,11 +51,13 @@ class Caller:
             self._timeout_s = timeout_s
             while True:
                 reused = self._connection is not None
-                tunnel, _ = self._connection = self._connection or self._open_channel()
+                self._connection = self._connection or self._open_channel()
+                tunnel, _ = self._connection
                 try:
                     return self._call_and_decode(params)
                 except grpc.RpcError as error:
-                    outcome, code = self._failure_outcome(error, tunnel), error.code().name
+                    outcome = self._failure_outcome(error, tunnel)
+                    code = error.code().name
                 # A new channel avoids grpcio's reconnect backoff, which would count as downtime.
                 if code == "UNAVAILABLE" or tunnel.why:  # ``why`` is set once the tunnel has closed
                     self.close()
@@ -109,7 +111,8 @@ class Caller:
         """Call the method, and return its response as a JSON body of at most ``MAX_BODY`` bytes."""
         name = self._entry["grpc"]
         method = self._method = self._method or Method(self._schema or Schema(self._reflect), name)
-        call, size = self._start_call(name, method.encode(params)), 0
+        call = self._start_call(name, method.encode(params))
+        size = 0
         messages: list[bytes] = []
         try:
             message_limit = self._entry.get("messages") if method.is_stream else None

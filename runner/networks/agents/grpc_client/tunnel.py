@@ -69,7 +69,8 @@ class Tunnel:
                     names_tls_setting = "'tls." in str(error)
                     self.close(f"TLS: {error}" if names_tls_setting else RELAY_LATE)
                 # Add this request's duration to the total time spent waiting for the agent.
-                self._link_s, self._sending_since = self.link_s, None
+                self._link_s = self.link_s
+                self._sending_since = None
                 first_request_fields = {}
         with suppress(LinkError):
             self._forward(close=True)

@@ -63,7 +63,7 @@ class DeployedPods(KubernetesDriver):
     @property
     def is_attached(self) -> bool:
         """Whether the deployment is complete, and the agents have been attached to its nodes."""
-        return self._follower is not None
+        return self._watcher is not None
 
     def _flush_agents(self) -> None:
         """Wait for the events that the agents have yet to send."""
@@ -109,8 +109,7 @@ class DeployedPods(KubernetesDriver):
         removed.
         """
         group, pod = group_of(self.network, node), self._pod_of(node)
-        # ``workload`` is the owner's (kind, name), and is empty for a pod without one.
-        owner = "/".join(pod.workload) if pod.workload[0] else f"Pod/{pod.name}"
+        owner = "/".join(pod.workload) if pod.workload_kind else f"Pod/{pod.name}"
         all_workloads = workloads.workloads_of(
             [manifest for manifest in self.installation.objects if title(manifest) == owner]
         )
@@ -222,7 +221,7 @@ class DeployedPods(KubernetesDriver):
             {**described, "running": self._versions[node.name]} if node.name in self._versions else described
         )
 
-    def _heard(self, event: Event) -> None:
+    def _handle_event(self, event: Event) -> None:
         """Track signals, upgrades and wipes from an agent's event, then pass the event on."""
         node = event.get("node", "")
         if event["event"] == "signalled" and self._container_watch:
@@ -234,14 +233,14 @@ class DeployedPods(KubernetesDriver):
         elif event["event"] == "wiped" and node in self._replacing:
             self._replacing.discard(node)
             # Handle a move to another host, which was put off during the wipe.
-            threading.Thread(target=self._changed, args=(node, self._pod_of(node)), daemon=True).start()
-        super()._heard(event)
+            threading.Thread(target=self._pod_changed, args=(node, self._pod_of(node)), daemon=True).start()
+        super()._handle_event(event)
         if event["event"] == "moved" and event["pids"]:  # neither host's agent saw the process start
             version = self._versions.get(node) or group_of(self.network, node).version
             started = {"node": node, "pid": event["pids"][0], "why": "supervisor", "at": event["at"]}
             self._on_event({"event": "started", **started, **({"version": version} if version else {})})
 
-    def _changed(self, name: str, pod: pods.Pod | None) -> None:
+    def _pod_changed(self, name: str, pod: pods.Pod | None) -> None:
         """Handle a change of a node's pod (None: deleted), and notify the agents.
 
         A replacement pod that is held, meaning that it has a placeholder image, first gets the node's current
@@ -256,4 +255,4 @@ class DeployedPods(KubernetesDriver):
             stays_on_host = pod is None or pod.host == self.link.host_of(name)
             # Hand a node over to another host only once its containers exist and its wipe has ended.
             if stays_on_host or (pod and pod.containers and name not in self._replacing):
-                super()._changed(name, pod)
+                super()._pod_changed(name, pod)

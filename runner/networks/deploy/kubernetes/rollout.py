@@ -188,7 +188,7 @@ class Rollout:
     def _is_node(self, item: Json) -> bool:
         """Return whether a pod matches a node group's selector (``find``) and does not belong to a Job."""
         pod = pods.read(item)
-        return pod.workload[0] != "Job" and any(pods.matching([pod], group.find) for group in self._groups)
+        return pod.workload_kind != "Job" and any(pods.matching([pod], group.find) for group in self._groups)
 
     def _warnings(self) -> list[str]:
         """Return warning events: only they explain a rejected pod, a missing volume or a failing probe."""
@@ -203,11 +203,11 @@ class Rollout:
         crashes of a Job or of a container in ``may_fail``.
         """
         pod = pods.read(item)
-        if pod.is_held and not any(
-            group.waits and pods.matching([pod], group.find) for group in self._groups
-        ):
-            set_images(self._namespace, item)
-        is_job = pod.workload[0] == "Job"  # a Job retries failed pods
+        if pod.is_held:
+            starts_late = any(group.waits and pods.matching([pod], group.find) for group in self._groups)
+            if not starts_late:
+                set_images(self._namespace, item)
+        is_job = pod.workload_kind == "Job"  # a Job retries failed pods
         if _phase(item) == "Succeeded" or (is_job and pod.leaving):
             return ""
         cause = obstacle(item)
