@@ -158,10 +158,13 @@ def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] 
     try:
         if state.is_gate(folder):
             gate = state.load(folder)
-            history, discovered.gates[str(folder)] = gate.history, gate.decision
+            history = gate.history
+            discovered.gates[str(folder)] = gate.decision
         else:
-            has_records = (folder / trial_records.FOLDER).is_dir()
-            history = read_history(folder, listed=() if has_records else sweep.read(folder)[1])
+            listed: tuple[Result, ...] = ()
+            if not (folder / trial_records.FOLDER).is_dir():  # without records, use the sweep file's list
+                _, listed = sweep.read(folder)
+            history = read_history(folder, listed=listed)
     except GateFolderError as error:
         discovered.unread[str(folder)] = f"{error}; its runs are counted individually"
         return None

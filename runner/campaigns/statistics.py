@@ -118,7 +118,9 @@ def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
     if not n or not m:
         return 1.0
     ordered = sorted([(v, True) for v in now] + [(v, False) for v in before])
-    rank_sum, ties, ranked = 0.0, 0, 0
+    rank_sum = 0.0  # of the values in ``now``
+    ties = 0
+    ranked = 0
     for _, group in groupby(ordered, key=lambda pair: pair[0]):
         tied = [is_new for _, is_new in group]
         mean_rank = ranked + (len(tied) + 1) / 2  # equal values share it

@@ -30,15 +30,7 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         scenarios.setdefault(record.scenario, []).append((record, labels))
     warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
     for name, runs in scenarios.items():
-        # Only trials that recover end early, so a group of their own would always show 100%.
-        if brief_count := sum(run.is_brief for run, _ in runs):
-            warnings.append(f"{name}: 'brief' ended {brief_count} of {len(runs)} trials early: {BRIEF}")
-        spreads = [run.verdict.propagation.values() for run, _ in runs if _has_figures(run)]
-        if partial := sum(any(stats.get("incomplete_logs") for stats in of_trial) for of_trial in spreads):
-            warnings.append(
-                f"{name}: in {partial} of {len(spreads)} trials, delivery and propagation times leave out "
-                "nodes whose logs were incomplete"
-            )
+        warnings += [f"{name}: {text}" for text in _measurement_warnings([run for run, _ in runs])]
     for record, labels in labelled:
         key = record.scenario, tuple(labels.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
@@ -122,6 +114,21 @@ def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
         if run.conditions != first:
             paths |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
     return sorted(paths)
+
+
+def _measurement_warnings(runs: Sequence[RunRecord]) -> list[str]:
+    """Return warnings about one scenario's trials that ended early or have incomplete logs."""
+    warnings = []
+    # Only trials that recover end early, so a group of their own would always show 100%.
+    if brief_count := sum(run.is_brief for run in runs):
+        warnings.append(f"'brief' ended {brief_count} of {len(runs)} trials early: {BRIEF}")
+    spreads = [run.verdict.propagation.values() for run in runs if _has_figures(run)]
+    if partial := sum(any(stats.get("incomplete_logs") for stats in of_trial) for of_trial in spreads):
+        warnings.append(
+            f"in {partial} of {len(spreads)} trials, delivery and propagation times leave out "
+            "nodes whose logs were incomplete"
+        )
+    return warnings
 
 
 def _summarize_group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:

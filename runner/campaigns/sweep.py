@@ -137,7 +137,7 @@ def read(path: Path) -> tuple[Sweep, tuple[Result, ...]]:
             raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
         sweep = TypeAdapter(Sweep).validate_python(data["sweep"])
         has_duplicates = any(len(set(values)) < len(values) for values in sweep.values.values())
-        if has_duplicates or not (1 <= sweep.times <= MAX_TRIALS and sweep.values and sweep.combinations):
+        if has_duplicates or not 1 <= sweep.times <= MAX_TRIALS or not sweep.values or not sweep.combinations:
             raise ValueError("invalid 'times' or 'values'")
         return sweep, tuple(map(records.from_json, data["trials"]))
     except OSError as error:

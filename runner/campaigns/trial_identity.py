@@ -205,36 +205,37 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
 
 def conflicts(one: Identity, other: Identity) -> list[str]:
     """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
-    networks = [
-        {setting: value for setting, value in identity.settings.items() if setting.startswith("network.")}
-        for identity in (one, other)
-    ]
-    setups = [
-        {setting: value for setting, value in side.items() if setting.startswith("network.setup")}
-        for side in networks
-    ]
-    if all(setups) and setups[0] != setups[1]:
+    one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
+    if one_setup and other_setup and one_setup != other_setup:
         return []  # different set-up steps may build different programs at one path
     programs = [one.programs, other.programs]
     # On different networks, compare only programs of the same name, regardless of their node groups.
-    if networks[0] != networks[1]:
+    if _settings_under(one, "network.") != _settings_under(other, "network."):
         names = {program.name for program in one.programs} & {program.name for program in other.programs}
         programs = [
             tuple(replace(program, group="") for program in side if program.name in names)
             for side in programs
         ]
     # Compare only the files and the shell variables that both trials have.
-    first, second = (
-        {file.path: file for file in (identity.files or {}).values()} for identity in (one, other)
-    )
-    files = [{path: side[path] for path in first.keys() & second.keys()} for side in (first, second)]
-    shell_variables = [identity.variables or {} for identity in (one, other)]
-    variables = [
-        {name: side[name] for name in shell_variables[0].keys() & shell_variables[1].keys()}
-        for side in shell_variables
-    ]
+    one_files = {file.path: file for file in (one.files or {}).values()}
+    other_files = {file.path: file for file in (other.files or {}).values()}
+    files = _with_shared_keys(one_files, other_files)
+    variables = _with_shared_keys(one.variables or {}, other.variables or {})
     changes = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
     return [text for text, _ in changes]
+
+
+def _settings_under(identity: Identity, prefix: str) -> dict[str, str]:
+    """Return the settings whose dotted path begins with ``prefix``."""
+    return {path: value for path, value in identity.settings.items() if path.startswith(prefix)}
+
+
+def _with_shared_keys(
+    one: Mapping[str, Any], other: Mapping[str, Any]
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Reduce both mappings to the keys that they share."""
+    shared = one.keys() & other.keys()
+    return {key: one[key] for key in shared}, {key: other[key] for key in shared}
 
 
 def _diff_variables(

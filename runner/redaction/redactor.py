@@ -100,12 +100,14 @@ class Redactor:
         return "\n".join(map(self._redact_line, text.split("\n")))
 
     def _redact_json_token(self, match: re.Match[str]) -> str:
-        """Redact one JSON token. ``match[1]`` is a string's content; it is None for an unquoted token."""
-        if match[1] is None:
-            return self._redact_value(match[0]) if match[0] not in ("true", "false", "null") else match[0]
-        # ``match[2]`` is the closing quote, with the colon if the string is a key.
-        is_key = match[2].endswith(":") and bool(re.fullmatch(r"[a-z][a-zA-Z_]*", match[1]))
-        return f'"{self.name(match[1]) if is_key else self._redact_value(match[1])}{match[2]}'
+        """Redact one JSON token: a string, or an unquoted value."""
+        content, closing = match[1], match[2]  # the closing quote includes the colon after a key
+        if content is None:  # not a string
+            token = match[0]
+            return token if token in ("true", "false", "null") else self._redact_value(token)
+        is_key = closing.endswith(":") and bool(re.fullmatch(r"[a-z][a-zA-Z_]*", content))
+        redacted = self.name(content) if is_key else self._redact_value(content)
+        return f'"{redacted}{closing}'
 
     def _redact_line(self, line: str) -> str:
         """Redact a line of text. In a Prometheus sample, the value is kept and the name is an identifier."""
@@ -148,9 +150,8 @@ class Redactor:
             start = text.find(form)
             while start >= 0:
                 end = start + len(form)
-                if not (
-                    is_whole_word and (text[start - 1 : start].isalnum() or text[end : end + 1].isalnum())
-                ):
+                is_inside_word = text[start - 1 : start].isalnum() or text[end : end + 1].isalnum()
+                if not is_whole_word or not is_inside_word:
                     yield start, end
                 start = text.find(form, start + 1)
 

@@ -191,9 +191,10 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
     except gates.GateFolderError as error:
         yield Finding(gates.FILE, "untrue", str(error))
         return
-    results = {r.run: r for r in derived.history.results}
+    unlisted = {r.run: r for r in derived.history.results}
     for result in (r for r in stored.results if r.run):
-        run, recomputed = f"{gates.TRIALS}/{result.run}", results.pop(result.run, None)
+        run = f"{gates.TRIALS}/{result.run}"
+        recomputed = unlisted.pop(result.run, None)
         if recomputed is None:
             yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
         elif _comparable_fields(recomputed) != _comparable_fields(result):
@@ -202,8 +203,8 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
                 f"which does not match its entry ({result.outcome})"
             )
             yield Finding(gates.FILE, "untrue", text)
-    # The remaining results are not listed in ``gate.json``. Only held trials may be omitted.
-    for result in (r for r in results.values() if r.run and not r.held):
+    # ``gate.json`` may omit only held trials.
+    for result in (r for r in unlisted.values() if r.run and not r.held):
         yield Finding(
             gates.FILE, "untrue", f"it omits {gates.TRIALS}/{result.run}, which is {result.outcome}"
         )

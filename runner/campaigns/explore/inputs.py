@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice, product
 from pathlib import Path
 from typing import Any
@@ -116,7 +116,7 @@ def _step_problem(
             for extra_steps in ([], referenced_steps)
             for seed in range(3)
         )
-        return first_reason if (first_reason := next(reasons)) and all(reasons) else ""
+        return _first_if_all_fail(reasons)
 
     option_ranges = [range(len(options)) for options in choices_in(template)]
     # For each option of each choice: fix that option, and let the other choices vary.
@@ -127,9 +127,15 @@ def _step_problem(
     ]
     for variants in ranges_per_option or [[]]:
         problems = map(planning_problem, islice(product(*variants), MAX_VARIANTS))
-        if (first_problem := next(problems)) and all(problems):
-            return first_problem
+        if problem := _first_if_all_fail(problems):
+            return problem
     return ""
+
+
+def _first_if_all_fail(problems: Iterator[str]) -> str:
+    """Return the first problem if every attempt has one, or else "" after the first success."""
+    first_problem = next(problems)
+    return first_problem if first_problem and all(problems) else ""
 
 
 def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, Any]]:

@@ -59,9 +59,8 @@ def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Seq
 
     A measurement must fit between two changes of any fault, and needs links that no other fault affects.
     """
-    others = {other.name for other in plan.occurrences if "shaped" in other.fault.claims()} - {
-        occurrence.name
-    }
+    link_faults = {other.name for other in plan.occurrences if "shaped" in other.fault.claims()}
+    others = link_faults - {occurrence.name}
 
     def is_usable(phase: PlannedPhase) -> bool:
         _, cuts = phase.model.cut_blocks()

@@ -15,7 +15,8 @@ DURATIONS = ("5s", "1s", "15s")
 
 def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, Any]]:
     """Return a template for each operation that may run. An ``undo`` runs only as part of its operation."""
-    operations, steps = scenario.network.operations, []
+    operations = scenario.network.operations
+    steps = []
     forbidden = () if allow_exec else needing_exec(scenario)
     for name in _standalone_operations(scenario):
         if name not in forbidden:

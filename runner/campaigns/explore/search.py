@@ -234,7 +234,7 @@ class Search(TrialRunner):
         Writes are read back only at the end of a trial, by when a later round may have repaired the node.
         """
         reads_back = any(workload.find for workload in self.scenario.workload)
-        if trial.failed or not (reads_back and trial.faults and trial.result.run):
+        if trial.failed or not reads_back or not trial.faults or not trial.result.run:
             return
         with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
             journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
@@ -357,7 +357,8 @@ class Search(TrialRunner):
         with closing(self._run_schedules(within_budget)) as trials:
             for trial in trials:
                 # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
-                failed = trial.failed and not (self._must_not_recover and trial.recovered)
+                is_other_bug = self._must_not_recover and trial.recovered
+                failed = trial.failed and not is_other_bug
                 self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
                 if failed:
                     self._failures[trial.ran] = trial
@@ -372,7 +373,8 @@ class Search(TrialRunner):
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
         """Build the finding of a failed schedule that failed again in ``broke`` of ``tried`` reruns."""
         timeline = self.space.timeline(schedule)
-        labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
+        plan, _ = self._plan(schedule)
+        labels = hazards(timeline) + twin_hazards(plan)
         trial = self._failures[schedule]
         counterexample = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None

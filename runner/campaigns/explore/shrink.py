@@ -44,7 +44,9 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
     choices = [(number, choice) for number, step in enumerate(schedule) for choice in range(len(step.picks))]
     schedule = _apply([partial(_simpler, number=n, choice=c) for n, c in choices], schedule, breaks, jobs)
     shifted_to_start = from_start(schedule)
-    return (breaks([shifted_to_start]) if shifted_to_start != schedule else None) or schedule
+    if shifted_to_start == schedule:
+        return schedule
+    return breaks([shifted_to_start]) or schedule
 
 
 def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:

@@ -21,7 +21,8 @@ def _held_with_faults(results: Iterable[Result]) -> list[Result]:
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that every held trial of every series would have caught a defect, at any node and time."""
-    rule, held_results = Rule(f"covers {defect}"), _held_with_faults(results)
+    rule = Rule(f"covers {defect}")
+    held_results = _held_with_faults(results)
     spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
         series_spots = [spot for spot in spots if spot["scenario"] == name]

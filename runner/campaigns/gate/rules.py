@@ -184,7 +184,10 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
     )
     if baseline.regressed is not None:  # an old gate stored only the outcome of the comparison
         text = "as recorded by an earlier version of Seatrial, which kept no copy of the baseline"
-        (rule.failures if baseline.regressed else rule.support).append(text)
+        if baseline.regressed:
+            rule.failures.append(text)
+        else:
+            rule.support.append(text)
         return rule
     for tally in tallies:
         if reason := incomparable(baseline, tally.series.name, tally.identity):
@@ -228,8 +231,11 @@ def _describe_change(comparison: Comparison) -> str:
     current = (
         "misses the deadline" if math.isinf(comparison.now_s) else f"recovers in {comparison.now_s:.1f} s"
     )
-    change = f"{comparison.now_s - comparison.before_s:+.1f} s, " if math.isfinite(comparison.now_s) else ""
-    change += f"{comparison.ratio - 1:+.0%}, " if math.isfinite(comparison.ratio) else ""
+    change = ""
+    if math.isfinite(comparison.now_s):
+        change += f"{comparison.now_s - comparison.before_s:+.1f} s, "
+    if math.isfinite(comparison.ratio):
+        change += f"{comparison.ratio - 1:+.0%}, "
     return (
         f"{current}, baseline {comparison.before_s:.1f} s ({change}p = {comparison.chance:.2g}, "
         f"medians of {comparison.trials[0]} and {comparison.trials[1]} trials)"

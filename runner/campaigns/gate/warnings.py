@@ -38,13 +38,8 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
             yield f"'never' predicate '{name}' is not checked by {', '.join(unchecked_series)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
-    # ``brief`` applies only to the series that check none of the ``never`` predicates.
-    if gate.brief and any(set(gate.rules.never) <= set(series.ignores) for series in gate.series):
-        yield f"with 'brief', {BRIEF}"
-    if gate.brief and (
-        full_length := [series.name for series in gate.series if set(gate.rules.never) - set(series.ignores)]
-    ):
-        yield f"'brief' is not used for {short_list(full_length)}: the 'never' rule needs full-length trials"
+    if gate.brief:
+        yield from _brief_warnings(gate)
     if gate.rules.slower is None:
         return
     with_recovery = [
@@ -60,3 +55,12 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
             f"'slower' has too few trials of {short_list(with_few_trials)}: "
             f"{outcome}. Set 'times' to {MIN_TRIALS} or more"
         )
+
+
+def _brief_warnings(gate: Gate) -> Iterator[str]:
+    """Yield the warnings about ``brief``, which applies only to series that check no ``never`` predicate."""
+    full_length = [series.name for series in gate.series if set(gate.rules.never) - set(series.ignores)]
+    if len(full_length) < len(gate.series):
+        yield f"with 'brief', {BRIEF}"
+    if full_length:
+        yield f"'brief' is not used for {short_list(full_length)}: the 'never' rule needs full-length trials"

@@ -126,12 +126,10 @@ def with_host_addresses(
 
 def _change_for_host(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
     """Reduce a scheduled fault change to one host: drop the node conditions and events of other hosts."""
-    state = {
-        kind: {node: condition for node, condition in section.items() if host_of(node) == host}
-        if kind in node_condition_kinds()
-        else section
-        for kind, section in change["state"].items()
-    }
+    state = dict(change["state"])
+    for kind, section in change["state"].items():
+        if kind in node_condition_kinds():
+            state[kind] = {node: condition for node, condition in section.items() if host_of(node) == host}
     events = []
     for event in change.get("events", ()):
         event_nodes = event.get("nodes")

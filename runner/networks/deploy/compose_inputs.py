@@ -78,14 +78,17 @@ def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
         raw_paths += [mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind"]
         raw_paths += [file if isinstance(file, str) else file["path"] for file in service.get("env_file", ())]
     paths = {Path(text.replace("$$", "$")) for text in raw_paths if text}
-    return sorted(
-        str(path)
-        for path in paths
-        # A top-level folder, such as /data, has two parts.
-        if os.path.isfile(path) or (os.path.isdir(path) and len(path.parts) > 2)
-        if not Path(project).is_relative_to(path)
-        if path.is_relative_to(project) or not any(map(path.is_relative_to, _HOST_FOLDERS))
-    )
+    return sorted(str(path) for path in paths if _is_input(path, project))
+
+
+def _is_input(path: Path, project: str) -> bool:
+    """Return whether a path that a Compose project refers to counts among its inputs."""
+    is_top_level = len(path.parts) <= 2  # such as /data
+    if not os.path.isfile(path) and (is_top_level or not os.path.isdir(path)):
+        return False
+    if Path(project).is_relative_to(path):
+        return False
+    return path.is_relative_to(project) or not any(map(path.is_relative_to, _HOST_FOLDERS))
 
 
 def variables_of(files: Sequence[str]) -> set[str]:

@@ -69,7 +69,7 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
             node_name_of(container): container for container in everyone if selects(group, container)
         }
         if not by_group[group.name]:
-            scope = f"project '{project}'" if project else project
+            scope = f"project '{project}'" if project else None
             candidates = everyone
             if enclave:
                 scope = f"enclave '{enclave}'"
@@ -144,9 +144,9 @@ def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
     """Yield one error message, with a remedy, if any of these containers is not running."""
     stopped = [container for container in nodes.values() if container.state != "running"]
     if stopped:
-        listing = ", ".join(f"{container.name} is {_state(container)}" for container in stopped[:5]) + (
-            " …" if len(stopped) > 5 else ""
-        )
+        listing = ", ".join(f"{container.name} is {_state(container)}" for container in stopped[:5])
+        if len(stopped) > 5:
+            listing += " …"
         remedy = _REMEDIES.get(stopped[0].state, "docker inspect {}").format(stopped[0].name)
         yield f"{listing}; all containers must be running before a trial: try '{remedy}'"
 

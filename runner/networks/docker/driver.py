@@ -131,9 +131,8 @@ class DockerDriver(FoundDriver):
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
         # A container that has only been created has no process by which to tell where it runs.
-        if image is None and all(
-            _is_local(container) for container in containers.values() if container.state != "created"
-        ):
+        started = [container for container in containers.values() if container.state != "created"]
+        if image is None and all(map(_is_local, started)):
             self._agent_docker_command = DockerEngine(endpoint).command()
             for name, container in containers.items():
                 self._link_log(name, container)

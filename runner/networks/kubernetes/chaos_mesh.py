@@ -185,7 +185,8 @@ class ChaosMesh:
 
         On a timeout, or if the next change is due first, return a message that names the pending resources.
         """
-        started_at, resources = time.monotonic(), {}
+        started_at = time.monotonic()
+        resources = {}
         while names:
             with contextlib.suppress(Unreachable):
                 resources = self._list_resources(f"{RUN}={self._label}")

@@ -28,7 +28,9 @@ class Backoff:
 
         Return False if the status is not retryable or the delay would exceed the time limit.
         """
-        if status != 429 and not (self._reads and status >= 500):
+        # After a server error, a write may have taken effect, so only reads are repeated.
+        is_retryable = status == 429 or (self._reads and status >= 500)
+        if not is_retryable:
             return False
         pause_s = float(after) if after and after.isdecimal() else self._pause
         self._pause = min(2 * self._pause, LONGEST_PAUSE_S)

@@ -51,8 +51,9 @@ class Caller:
             self._timeout_s = timeout_s
             while True:
                 reused = self._connection is not None
-                self._connection = self._connection or self._open_channel()
-                tunnel, _ = self._connection
+                connection = self._connection or self._open_channel()
+                self._connection = connection
+                tunnel, _ = connection
                 try:
                     return self._call_and_decode(params)
                 except grpc.RpcError as error:

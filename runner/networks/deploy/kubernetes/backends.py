@@ -172,9 +172,8 @@ class NamespaceBackend(Backend):
             kind = stage[0]["kind"]
             # A Helm hook that runs a pod is a stage of its own, and must complete before the next stage.
             is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
-            resource_version = (
-                self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
-            )
+            resource = JOBS if kind == "Job" else PODS
+            resource_version = self._namespace.resource_version(resource) if is_awaited else ""
             list_json = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
             argv = self._kubectl("create", "--filename=-", "--output=name")
             created = self._output(argv, meanwhile, stdin=list_json, log=logs / "deploy.log")
@@ -215,9 +214,8 @@ class NamespaceBackend(Backend):
         argv = self._kubectl("api-resources", "--no-headers")
         result = run_tool(argv, within_s=self.deploy.within.seconds(), meanwhile=meanwhile)
         table = result.out or result.checked("kubectl api-resources")  # one broken API group is harmless
-        # The last three columns are APIVERSION, NAMESPACED and KIND.
-        rows = [line.split()[-3:] for line in table.splitlines()]
-        return {(row[0], row[2]): row[1] == "true" for row in rows if len(row) == 3}
+        rows = [columns for line in table.splitlines() if len(columns := line.split()) >= 3]
+        return {(api_version, kind): namespaced == "true" for *_, api_version, namespaced, kind in rows}
 
     def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
         """Return copies of the rendered objects, labelled and confined to the trial's namespace.
@@ -225,18 +223,17 @@ class NamespaceBackend(Backend):
         Only the objects that an installation creates are included, or with ``delete_hooks`` only Helm's
         delete hooks. Those in ``deploy.skip`` are left out. Raises Missing if an object cannot be confined.
         """
-        skipped, hard_coded_namespace = set(self.deploy.skip or ()), self.deploy.replace_namespace
+        skipped = set(self.deploy.skip or ())
+        hard_coded_namespace = self.deploy.replace_namespace
         is_selected = objects.is_delete_hook if delete_hooks else objects.is_installed
-        checked_objects = [
-            merged(
-                objects.with_namespace(manifest, hard_coded_namespace, self.name)
-                if hard_coded_namespace
-                else manifest,
-                {"metadata": {"labels": {LABEL: self.name}}},
-            )
-            for manifest in copy.deepcopy(list(rendered))
-            if skipped.isdisjoint((manifest["kind"], objects.title(manifest))) and is_selected(manifest)
-        ]
+        checked_objects = []
+        for manifest in copy.deepcopy(list(rendered)):
+            is_skipped = not skipped.isdisjoint((manifest["kind"], objects.title(manifest)))
+            if is_skipped or not is_selected(manifest):
+                continue
+            if hard_coded_namespace:
+                manifest = objects.with_namespace(manifest, hard_coded_namespace, self.name)
+            checked_objects.append(merged(manifest, {"metadata": {"labels": {LABEL: self.name}}}))
         objects.require_confined(checked_objects, self.name)
         for manifest in checked_objects:
             objects.free_node_ports(manifest)

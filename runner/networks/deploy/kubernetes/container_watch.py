@@ -114,12 +114,13 @@ class ContainerWatch:
 
         Return the containers that have not started, each with the cause, and the tasks that still run.
         """
-        deploy, is_reported = backend.deploy, False
+        deploy = backend.deploy
+        is_reported = False
         # Wait only for the tasks that exist now, because a CronJob may always have some Job running.
         with self._lock:
             instances = {task.instance for task in self.failures.unfinished()}
         while True:
-            events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]
+            events, _ = self._namespace.cluster.list(EVENTS, self._namespace.name)
             with self._lock:
                 unstarted = list(self.failures.unstarted(events))
                 started = instances - {container.instance for container, _ in unstarted}

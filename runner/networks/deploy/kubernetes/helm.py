@@ -65,9 +65,13 @@ class Helm:
         Only errors and warnings go to ``log``, because a chart's notes often include passwords.
         """
         context, kubeconfig_files = self._origin.get("context"), self._origin.get("kubeconfig")
-        env = {**_ENVIRONMENT, **(post_renderer.environment(plugins) if plugins else {})}
-        env |= {"KUBECONFIG": kubeconfig_files} if context and kubeconfig_files else {}
-        argv = ["helm", command, *([f"--kube-context={context}"] if context else []), *arguments]
+        env = dict(_ENVIRONMENT)
+        if plugins:
+            env.update(post_renderer.environment(plugins))
+        if context and kubeconfig_files:
+            env["KUBECONFIG"] = kubeconfig_files
+        context_flags = [f"--kube-context={context}"] if context else []
+        argv = ["helm", command, *context_flags, *arguments]
         result = run_tool(argv, within_s=self._within_s * waits, env=env, meanwhile=meanwhile)
         return self.errors.checked(f"helm {command}", result, log)
 

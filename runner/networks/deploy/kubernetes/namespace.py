@@ -139,14 +139,16 @@ class Namespace:
 
     def remove(self, agents: str) -> None:
         """Delete the namespace, and its agents in the namespace ``agents``; wait until they are gone."""
-        current, selector = self.cluster.find(NAMESPACES, self.name), f"{LABEL}={self.name}"
+        current = self.cluster.find(NAMESPACES, self.name)
+        selector = f"{LABEL}={self.name}"
         if current and current["metadata"].get("labels", {}).get(LABEL) != self.name:
             raise NetworkError(
                 f"namespace '{self.name}' was not deleted, because it lacks the label {selector}"
             )
         if current and "deletionTimestamp" not in current["metadata"]:
             self.cluster.delete(NAMESPACES, self.name, preconditions={"uid": current["metadata"]["uid"]})
-        for job in self.cluster.list(JOBS, agents, selector)[0]:
+        agent_jobs, _ = self.cluster.list(JOBS, agents, selector)
+        for job in agent_jobs:
             self.cluster.delete(JOBS, job["metadata"]["name"], agents, propagationPolicy="Background")
         with suppress(ApiError):  # only a shortcut: the data is discarded, so no grace period is needed
             for pod in self.pods():

@@ -45,7 +45,8 @@ class Rollout:
         The function releases held pods, for which a hook may wait, and saves the output of finished pods
         before a deletion policy removes them.
         """
-        namespace, next_poll_at = self._namespace, 0.0
+        namespace = self._namespace
+        next_poll_at = 0.0
         since = namespace.resource_version(PODS)
         failures: dict[str, str] = {}
 
@@ -68,11 +69,11 @@ class Rollout:
                 # Helm failed. Add the state of the last blocked pod, or else the last warning event.
                 self._pods = namespace.changed_since(PODS, since)
                 blocked = [pod for pod in self._pods if _phase(pod) != "Succeeded" and obstacle(pod)]
-                causes = [
-                    failures.get(blocked_pod["metadata"]["uid"]) or explain(namespace, blocked_pod)
-                    for blocked_pod in blocked[-1:]
-                ]
-                raise NetworkError("; ".join([str(error), *(causes or self._warnings()[-1:])])) from None
+                if blocked:
+                    last_blocked = blocked[-1]
+                    cause = failures.get(last_blocked["metadata"]["uid"]) or explain(namespace, last_blocked)
+                    raise NetworkError(f"{error}; {cause}") from None
+                raise NetworkError("; ".join([str(error), *self._warnings()[-1:]])) from None
 
     def wait_for_nodes(self, *, ready: bool) -> None:
         """Wait until all nodes run, or until they pass their readiness probes if ``ready``."""
@@ -93,25 +94,17 @@ class Rollout:
 
     def wait_for_completion(self, kind: str, name: str, *, since: str = "") -> None:
         """Wait until a Job or a Pod has succeeded. ``since`` is a resource version that predates it."""
-        namespace, resource = self._namespace, JOBS if kind == "Job" else PODS
+        namespace = self._namespace
+        resource = JOBS if kind == "Job" else PODS
 
         def pending(items: list[Json]) -> str:
             current = namespace.cluster.find(resource, name, namespace.name)
             # ttlSecondsAfterFinished deletes failed Jobs too, so look up a missing object's last state.
-            changed_objects = namespace.changed_since(resource, since) if since and not current else []
-            latest = current or next(
-                (item for item in changed_objects if item["metadata"]["name"] == name), {}
-            )
-            status = latest.get("status", {})
-            # A Pod reports its result as a phase, and a Job as a condition.
-            states = {
-                status.get("phase"),
-                *(
-                    condition["type"]
-                    for condition in status.get("conditions", ())
-                    if condition["status"] == "True"
-                ),
-            }
+            latest = current or {}
+            if since and not current:
+                changed_objects = namespace.changed_since(resource, since)
+                latest = next((item for item in changed_objects if item["metadata"]["name"] == name), {})
+            states = _states(latest)
             if "Failed" in states:
                 own_pods = [item for item in items if pods.read(item).workload == (kind, name)]
                 raise NetworkError(
@@ -259,13 +252,22 @@ def check(namespace: Namespace, pod: Json, *, allow_crashes: bool = False) -> st
     return f"pod {pod['metadata']['name']}: {cause.text}" if cause else ""
 
 
+def _states(item: Json) -> set[str | None]:
+    """Return an object's phase and true conditions: a Pod reports its result as one, a Job as the other."""
+    status = item.get("status", {})
+    conditions = status.get("conditions", ())
+    true_conditions = {condition["type"] for condition in conditions if condition["status"] == "True"}
+    return {status.get("phase"), *true_conditions}
+
+
 def explain(namespace: Namespace, pod: Json) -> str:
     """Describe a pod's failure, with the last output of a container that crashed."""
-    name, cause, output = pod["metadata"]["name"], obstacle(pod), ""
+    name = pod["metadata"]["name"]
+    cause = obstacle(pod)
+    output = ""
     if cause and cause.crashed:
         with suppress(ApiError):
             log = b"".join(namespace.cluster.log(namespace.name, name, cause.crashed, lines=5))
             output = last_line(log.decode(errors="replace"))
-    return f"pod {name}: {cause.text if cause else 'it failed'}" + (
-        f"; last output: {output}" if output else ""
-    )
+    text = f"pod {name}: {cause.text if cause else 'it failed'}"
+    return f"{text}; last output: {output}" if output else text

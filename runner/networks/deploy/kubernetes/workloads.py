@@ -60,7 +60,8 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
 
 def _pods(manifest: Json, template: Json) -> Iterator[pods.Pod]:
     """Yield the pods that a StatefulSet, Deployment or Pod will have. Raises Missing."""
-    kind, name, count = manifest["kind"], manifest["metadata"]["name"], manifest["spec"].get("replicas", 1)
+    kind, name = manifest["kind"], manifest["metadata"]["name"]
+    count = manifest["spec"].get("replicas", 1)
     if not isinstance(count, int) or not 0 <= count <= MAX_NODES:
         raise Missing(f"{title(manifest)} has '{count}' replicas: expected a number from 0 to {MAX_NODES}")
     first_ordinal = manifest["spec"].get("ordinals", {}).get("start", 0)
