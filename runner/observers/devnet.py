@@ -20,7 +20,8 @@ def read(body: str) -> Reading:
     facts = {name: status[name] for name in _PLAIN if name in status}
     for name in ("head", "finalized"):
         if status.get(name):
-            facts[name] = [int(status[name][0]), str(status[name][1])]
+            block = status[name]  # [height, hash]
+            facts[name] = [int(block[0]), str(block[1])]
     if "state" in status and "finalized" in facts:
         # The state advances with finality, so pair it with the finalized height. Otherwise nodes polled at
         # slightly different times would appear to disagree.

@@ -9,7 +9,7 @@ one nearly does.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from runner.observers.facts import read as read_facts
 from runner.observers.misspelling import FAMILY_SUFFIXES, family_of, labels_resemble, resembling_name
@@ -97,9 +97,10 @@ class _Scrape:
         self._is_malformed = False
         for line in body.split("\n"):
             match = _LINE.match(line)
-            # The groups are the metric name, the text in braces, and the value. A series is (name, labels).
+            # The groups are the metric name, the text in braces, and the value.
             if match and (series := _parse_series(match[1], match[2])):
-                self._series.setdefault(_legacy_name(series[0]), []).append((series[1], match[3]))
+                name, labels = series
+                self._series.setdefault(_legacy_name(name), []).append((labels, match[3]))
             elif line.strip() and not line.lstrip().startswith("#"):
                 self._is_malformed = True
 
@@ -149,7 +150,8 @@ class _Scrape:
             )
             return next((name + _format_labels([candidate]) for candidate in near_misses), "")
         # The metric has no series. Unless a ``# TYPE`` line declares it, look for a similar name.
-        name, family = _legacy_name(name), family_of(_legacy_name(name))
+        name = _legacy_name(name)
+        family = family_of(name)
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
             return ""
         # Exclude the metrics that the query selects, and the families of those that have series.
@@ -168,6 +170,15 @@ def _label(labels: Labels, name: str) -> str:
     return labels.get(name) or next(
         (value for key, value in labels.items() if _legacy_name(key) == _legacy_name(name)), ""
     )
+
+
+def _absence_prefixes(names: Iterable[str]) -> set[str]:
+    """Return the prefixes of the further lines that are needed to prove that these metrics are absent.
+
+    These are the lines that could hold such a series (quoted name, indented, or with another suffix), and the
+    ``# TYPE`` lines, which show that the response has metrics.
+    """
+    return {"{", " ", "\t", "# TYPE ", *(family_of(_legacy_name(name)) for name in names)}
 
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
@@ -214,15 +225,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     # The agent returns only the lines that begin with one of these prefixes.
     keep = {_legacy_name(name) for name in names}
     if absences:
-        # To prove absence, also keep each line that could hold the series (quoted name, indented, or with
-        # another suffix), and the ``# TYPE`` lines, which show that the response has metrics.
-        keep |= {
-            "{",
-            " ",
-            "\t",
-            "# TYPE ",
-            *(family_of(_legacy_name(parsed_selectors[fact][0])) for fact in absences),
-        }
+        keep |= _absence_prefixes(name for fact, (name, _, _) in parsed_selectors.items() if fact in absences)
     elif any(selector.lstrip().startswith("{") for selector in facts.values()):
         keep.add("{")
     return Observer(

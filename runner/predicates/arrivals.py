@@ -65,12 +65,14 @@ class Message:
         That time lies between ``earliest`` and ``latest``: the minima of the nodes' interval starts and ends.
         """
         is_additional = node not in self.sightings and bool(self.sightings)
-        self.sightings[node], self.arrivals[node] = sighting, sighting.bounds
+        self.sightings[node] = sighting
+        self.arrivals[node] = sighting.bounds
         # A replaced sighting may have been the earliest, so the bounds are then recomputed from all nodes.
         intervals = (
             [(self.earliest, self.latest), sighting.bounds] if is_additional else self.arrivals.values()
         )
-        self.earliest, self.latest = min(start for start, _ in intervals), min(end for _, end in intervals)
+        self.earliest = min(start for start, _ in intervals)
+        self.latest = min(end for _, end in intervals)
 
 
 class Arrivals:

@@ -77,15 +77,16 @@ def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) 
         absent = sorted(fact for fact in facts_read[node] if view.fact(node, fact) is None)
         # An absent fact that no node has ever reported is excused if the predicate also read a fact that the
         # node has: it was only trying alternative names.
-        if missing := [
-            fact for fact in absent if fact in view.memory.known or len(absent) == len(facts_read[node])
-        ]:
+        all_are_absent = len(absent) == len(facts_read[node])
+        if missing := [fact for fact in absent if all_are_absent or fact in view.memory.known]:
             gaps[node] = view.lacks(node, missing[0])
     # A cumulative predicate needs an unbroken history of each fact, and of the node itself (fact "").
     if predicate.is_cumulative():
         for node, fact in product(facts_read, ("", *facts)):
-            if not fact or fact in view.memory.known:
-                gaps |= {node: gap} if (gap := observations.incomplete_history(view, node, fact)) else {}
+            if fact and fact not in view.memory.known:
+                continue
+            if gap := observations.incomplete_history(view, node, fact):
+                gaps[node] = gap
     return gaps
 
 

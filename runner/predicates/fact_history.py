@@ -208,9 +208,7 @@ class FactHistory:
             for node, previous in self._record_number(t, fact, number, nodes, sampled)
         ]
         # Record the decreases in the sample's order of nodes.
-        for node, fact, text in (
-            sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]) if decreases else ()
-        ):
+        for node, fact, text in sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]):
             self._record_decrease(t, node, fact, text)
 
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
@@ -305,9 +303,13 @@ class FactHistory:
         """Return a node's last value up to ``since`` and all later ones, with their times, across wipes."""
         timed_values = set(self._before_wipe.get((fact, node), ()))
         for series in (self.series(fact).get(node), self.texts.get(fact, {}).get(node)):
-            timed_values.update(zip(series.times, series.values, strict=True) if series else ())
-        pairs = sorted((pair for pair in timed_values if pair[1] is not None), key=lambda pair: pair[0])
-        return pairs[max(0, bisect_right(pairs, since, key=lambda pair: pair[0]) - 1) :]
+            if series:
+                timed_values.update(zip(series.times, series.values, strict=True))
+        reports = sorted(
+            ((t, value) for t, value in timed_values if value is not None), key=lambda pair: pair[0]
+        )
+        first_later = bisect_right(reports, since, key=lambda pair: pair[0])
+        return reports[max(0, first_later - 1) :]
 
     def interval(self, fact: str) -> Interval | None:
         """Return how often a fact usually rises; None if that is unknown.

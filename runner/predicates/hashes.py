@@ -30,7 +30,8 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
     """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
     if (items := fact_sets.members(value)) is not None:
         return f"a set of {len(items)}"
-    text, shown_indexes = str(value), set(range(SHOWN_CHARS))
+    text = str(value)
+    shown_indexes = set(range(SHOWN_CHARS))
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
             first_difference = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)

@@ -46,12 +46,13 @@ class Layers:
     def __init__(
         self, nodes: Sequence[NodeInfo] = (), groups: Mapping[str, Declaration] | None = None
     ) -> None:
-        self._nodes, clients = nodes, Participants(nodes).clients
+        self._nodes = nodes
+        clients_of = Participants(nodes).clients
         self._declared = {node.name: (groups or {}).get(node.group, UNDECLARED) for node in nodes}
         self._partners = {
             node: others
             for node in self._declared
-            if (others := tuple(client for client in clients(node) if client != node))
+            if (others := tuple(client for client in clients_of(node) if client != node))
         }
         self._exempt: dict[str, frozenset[str]] = {}
 

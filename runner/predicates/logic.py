@@ -27,12 +27,13 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
     worst = [part for part in parts if _rank(part) == rank]
     nodes: dict[str, tuple[Answer, str]] = {}
     for part in parts:
-        for node, result in part.nodes.items():
-            if node not in nodes or SEVERITY[result[0]] < SEVERITY[nodes[node][0]]:
-                nodes[node] = result
+        for node, (answer, text) in part.nodes.items():
+            if node not in nodes or SEVERITY[answer] < SEVERITY[nodes[node][0]]:
+                nodes[node] = answer, text
     polled = [part.polled for part in worst if part.polled is not None]
     # The first of the worst findings that has a distance gives the fields that are not merged here.
-    return next((part for part in worst if part.distance is not None), worst[0])._replace(
+    base = next((part for part in worst if part.distance is not None), worst[0])
+    return base._replace(
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),
         nodes=nodes,
         causes=tuple(cause for part in worst for cause in part.causes),

@@ -63,12 +63,15 @@ def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> fl
     polls_by_fact = [
         polls for fact in facts if (polls := view.memory.visibility.polls.get(source_of(view, fact)))
     ]
-    # Each node's latest request time, or inf if it has none. A poll is (request time, arrival time).
-    times = [
-        max((polls[node][-1][0] for polls in polls_by_fact if node in polls), default=inf)
-        for node in (nodes if polls_by_fact else ())
-    ]
-    return None if inf in times else max(times, default=None)
+    if not polls_by_fact:
+        return None
+    request_times = []
+    for node in nodes:
+        latest_polls = [polls[node][-1] for polls in polls_by_fact if node in polls]
+        if not latest_polls:
+            return None
+        request_times += [requested_at for requested_at, _ in latest_polls]
+    return max(request_times, default=None)
 
 
 def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:

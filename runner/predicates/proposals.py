@@ -229,7 +229,8 @@ class Proposed(SlotPredicate, name="proposed"):
         first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
         if not (counts := [int(report[1]) for report in first_reports if report and report[1]]):
             return NO_COUNT
-        total, owners = median_low(counts), _owners(view, beacons)
+        total = median_low(counts)
+        owners = _owners(view, beacons)
         stakes = {node.name: node.stake for node in view.roster.nodes}
         weights = [stakes[clients[0]] for clients in owners]
         sizes: Sequence[float] = self.validators or [

@@ -34,11 +34,11 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
     sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
     clients = {client for node in targets for client in (node, *layers.partners(node))}
-    # The stake that can propose on each side with a target, or on every side if none has one. A proposer
-    # needs all clients of its participant.
+    sides_with_targets = [side for side in sides if side & clients]
+    # The stake that can propose on each side. A proposer needs all clients of its participant.
     active_stakes = (
         sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
-        for side in [side for side in sides if side & clients] or sides
+        for side in sides_with_targets or sides
     )
     filled_fraction = min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
     # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which

@@ -86,7 +86,8 @@ def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
     words = masked.partition(delimiter)[0].split()
     # If the text before the delimiter is itself several vertices, the line is separated by spaces.
     if len(words) > 1 and all(word in names or word in _ARROWS or NUMBER.fullmatch(word) for word in words):
-        line, delimiter = re.sub(r"[;\t]|,(?!\d)", " ", line), " "
+        line = re.sub(r"[;\t]|,(?!\d)", " ", line)
+        delimiter = " "
     reader = csv.reader([line.strip(" ")], delimiter=delimiter, skipinitialspace=True, strict=True)
     return [cell.strip().strip("'") for cell in next(reader, [])]
 

@@ -46,8 +46,8 @@ def unit_conflicts(network: Network) -> Iterator[str]:
     ]
     for index, (fact, unit, group, layer) in enumerate(units):
         for other_fact, other_unit, other_group, other_layer in units[:index]:
-            # Two groups are compared unless each declares a layer and the layers differ.
-            is_comparable = other_group != group and len({layer, other_layer} - {""}) < 2
+            layers_differ = layer and other_layer and layer != other_layer
+            is_comparable = other_group != group and not layers_differ
             if other_fact == fact and other_unit != unit and is_comparable:
                 yield (
                     f"'{fact}' has the unit '{other_unit}' in the group '{other_group}' and '{unit}' in the "

@@ -187,12 +187,12 @@ def _assign(
     zones: dict[str, str] = {}
     for name, group in layers.items():
         # A participant's zone is that of the first group which gives it one.
-        zones = {
+        group_zones = {
             participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
-        } | zones
-        if staked_groups and (
-            missing := [participant for participant in numbers[name] if participant not in stakes]
-        ):
+        }
+        zones = group_zones | zones
+        missing = [participant for participant in numbers[name] if participant not in stakes]
+        if staked_groups and missing:
             raise _Invalid(
                 f"participant {missing[0]} has no node in '{staked_groups[0]}' to read its stake from: "
                 "set 'stake' on a group that all participants have"

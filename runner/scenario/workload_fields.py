@@ -40,12 +40,13 @@ def _value(value: Any) -> Any:
     if match is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
+    path, expected = match[1], match[2]
     # Only the variables that are known for each write can be compared.
-    if variable := re.search(r"\$(?!key|word|number)\S+", match[2].replace("$$", "")):
+    if variable := re.search(r"\$(?!key|word|number)\S+", expected.replace("$$", "")):
         raise problem(
             "value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(variable[0])
         )
-    return ExpectedValue(json_path(match[1]) if match[1] else (), match[2].strip("'\""))
+    return ExpectedValue(json_path(path) if path else (), expected.strip("'\""))
 
 
 def _parse_success_condition(value: Any) -> Any:

@@ -173,9 +173,11 @@ class _Register:
         Returns an anomaly candidate if an operation ended before one that precedes it in the chain began.
         Otherwise appends the chain's earliest end and latest start to ``chains``, and returns None.
         """
-        root, writer = value, self._writers.get(value)
+        root = value
+        writer = self._writers.get(value)
         # The initial, empty value has no writer: it exists before all operations.
-        first_end, last_start = (inf if writer else -inf), -inf
+        first_end = inf if writer else -inf
+        last_start = -inf
         while True:
             # ``end`` becomes the time by which this value was certainly in the register.
             end = inf
