@@ -93,7 +93,7 @@ class Schedule:
         self._pending = [without_nodes(change, names) for change in self._pending]
 
     def clear(self) -> None:
-        """Drop the pending changes. Remember the started ones, so that a late resend cannot undo a heal."""
+        """Drop the pending changes. Remember the started ones, so that a late resend does not repeat them."""
         self._pending = []
 
 

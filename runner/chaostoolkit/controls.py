@@ -246,7 +246,7 @@ def _method_activities(
     for activity in _substitute(experiment.get("method", ()), configuration, secrets):
         arguments = activity["provider"]["arguments"] or {}
         if _is_dry(activity, experiment, "actions"):
-            # Note that a dry run skips a Seatrial action, and the skipped step's name (``undone``).
+            # Note that a dry run skips a Seatrial action, and the skipped step's name (``skipped_steps``).
             network.dry = network.dry or func_of(activity).startswith("actions.")
             network.skipped_steps |= {arguments["name"]} if "name" in arguments else set()
             arguments = {k: v for k, v in arguments.items() if k not in ("at", "when", "within")}

@@ -215,5 +215,5 @@ def _silences(
                     yield Gap(
                         f"{node} served no read from {view.at(since)} to {view.at(until)}, "
                         "while writes succeeded",
-                        f"make 'register.read' succeed at {node}, or leave the node out of 'to'",
+                        f"find out why 'register.read' fails at {node}; if by design, omit it from 'to'",
                     )

@@ -37,7 +37,7 @@ class ExpectationFields(Values):
     """Step during whose fault the condition must hold."""
     after: StepReference | None = None
     """Step after which the network must recover, or ``faults`` for the end of the last fault. The condition
-    must not be lost again for the rest of the window.
+    must then last to the end of the window; a failure within the check's resolution is only noted.
     """
     always: ThatField | None = None
     """Invariant that must hold from the steady state to the end of the run. Replaces ``that``."""

@@ -29,7 +29,7 @@ def test_complete_trial_runs_on_schedule_and_holds(run):
     assert run.when("model")[:2] == [zero + 5, zero + 25]
     assert run.when("heal") == [pytest.approx(zero + 34, abs=0.1)], "a second after the last window"
     assert run.hosts.state == {}
-    verdict = judge(run.live.judged, run.live.record)
+    verdict = judge(run.live.scenario_to_judge, run.live.record)
     assert verdict.verdict == "held"
     assert "the fault verified and healed" in verdict.reasons[0]
 

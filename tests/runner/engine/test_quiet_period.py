@@ -43,7 +43,7 @@ def test_a_triggered_fault_ends_the_quiet_period_before_it_is_sent(monkeypatch, 
         run.end()
         requests = [(do, fields.get("slow")) for t, do, fields in run.hosts.asked if 15 < t < 21]
         assert requests.index(("silence", False)) < requests.index(("reconcile", None))
-        assert judge(run.live.judged, run.live.record).verdict == "held"
+        assert judge(run.live.scenario_to_judge, run.live.record).verdict == "held"
 
 
 def test_a_lost_heartbeat_ends_the_quiet_period(monkeypatch, tmp_path):
