@@ -176,7 +176,7 @@ class AgentEvents:
         # A node that an admin request told to leave is expected to exit.
         if is_clean_exit and self._live.activities.has_left(event["node"]):
             event = {**event, "expected": True}
-        # Record the time of the latest start or resume (``node_started_at``), and how long a due restart took.
+        # Record the time of the latest start or resume, and how long a due restart took.
         if name in ("started", "resumed"):
             self.node_started_at = self._run_time(event["at"])
             if (since := self._restart_due_since.pop(event["node"], None)) is not None:

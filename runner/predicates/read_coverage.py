@@ -100,7 +100,7 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
                     yield Gap(
                         f"{reader} served no read of the writes to {writer} "
                         f"from {view.at(start)} to {view.at(end)}{detail}",
-                        f"find out why 'read' fails at {reader}; if that is by design, omit it from 'read.at'",
+                        f"find out why 'read' fails at {reader}; if by design, omit it from 'read.at'",
                     )
 
 

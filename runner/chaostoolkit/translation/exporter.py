@@ -173,7 +173,6 @@ class _Export:
 
         Seatrial's actions start at their scheduled times and return once the fault is active. Third-party
         activities and their dependents start when the method reaches them, so pauses provide their timing.
-
         """
         names = (step.name for step in self.scenario.timeline)
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
