@@ -212,8 +212,8 @@ def _cases(
     def ramp_window(frame: Frame) -> Window | None:
         """Return a window for the conditions that also apply during a staggered fault's onset and heal.
 
-        The expectation's own ``frame`` skips these ramps as soon as one of its conditions must, and then has
-        caveats. Return None if it skips nothing, or if every condition must skip them.
+        If any condition cannot be checked during these ramps, ``frame`` omits them for all conditions, and
+        says so in ``caveats``. Return None if it omits nothing, or if no condition can be checked then.
         """
         if not frame.caveats:
             return None
@@ -225,6 +225,7 @@ def _cases(
                     whole_frames.append(part_frame)
         if not parts:
             return None
+        # All these frames cover the whole of the same occurrence, so any of them serves.
         return Window(replace(expectation, that=All(tuple(parts))), whole_frames[0])
 
     cases = []

@@ -283,13 +283,13 @@ class Window:
         """Close the sampled conditions: count last events, and decide or withdraw provisional results."""
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
-            self._note_unseen_nodes(view)
+            self._record_stopped_nodes(view)
         if self.phase == "always" and view.memory.down:
             due = progress_due(self.expectation.that, view, self.frame.tolerate_s)
             self.restarted_late = [node for node, t in due.items() if t > view.now.t]
         for track in self._sampled:
             if self.phase == "after" and track.is_irreversible:
-                self._count_last_events(track, view)
+                self._record_last_events(track, view)
             elif track.last and (
                 track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
             ):
@@ -307,7 +307,7 @@ class Window:
             finding = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
             self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, finding)
 
-    def _count_last_events(self, track: Track, view: View) -> None:
+    def _record_last_events(self, track: Track, view: View) -> None:
         """Record a forbidden event that came after the last sample, but before the window closed."""
         if track.last is None or track.last.answer is not Answer.VIOLATED:
             until = min(view.until, self.frame.closes)
@@ -315,16 +315,19 @@ class Window:
             # A failure that is only due to a silent node is not an event.
             if finding.answer is Answer.VIOLATED and finding.silent_since is None:
                 track.last = finding
+                # Sample results are ordered by time, so this one must not precede the last sample.
                 rules.append(track.marks, max(until, view.now.t), finding)
                 self._record_nodes(until, finding)
 
-    def _note_unseen_nodes(self, view: View) -> None:
-        """Record the nodes that had to recover, but that another fault kept from ever complying."""
+    def _record_stopped_nodes(self, view: View) -> None:
+        """Record the nodes that another fault stopped, and that never met the condition in this window."""
         stopped = self.frame.others.stopped
         if not stopped:
             return
         for node in stopped & required_nodes(self.expectation.that, view):
-            if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
+            has_held = node in self.nodes and Answer.HELD in self.nodes[node].first
+            if not has_held:
+                # Without a known stop time, assume that the stop preceded any recovery.
                 self.stopped_unrecovered.setdefault(node, -inf)
 
     def _record_nodes(self, t: float, finding: Finding) -> None:

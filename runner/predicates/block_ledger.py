@@ -186,10 +186,11 @@ class Ledger:
         if tip in self.disputed:
             return True
         earlier_reporters = self.reports.get(tip[0], {}).get(tip[1], ())
+        # Try the cached side IDs first; None stands for a node without one.
         sides = {*map(self._sides.get, nodes), *map(self._sides.get, earlier_reporters)}
         if len(sides) == 1 and None not in sides:
             return False
-        self.flush()
+        self.flush()  # computing a side needs up-to-date chains
         one_node_per_side = {
             self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain
         }.values()

@@ -485,7 +485,9 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        finalized_head_heights = self._in_head_units(view, start_height if has_same_unit else inf)
+        # In the same unit, a block numbered above the start height is fresh, and needs no match to a head.
+        match_up_to = start_height if has_same_unit else inf
+        finalized_head_heights = self._in_head_units(view, match_up_to)
         shortfall = 0.0
 
         def examine_node(node: str) -> NodeEvidence:

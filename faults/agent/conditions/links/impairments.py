@@ -127,15 +127,16 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
         from_block for from_block, _, impairment in links.shaped if by_source and impairment.rate_bit_s
     }
     group_numbers: dict[tuple[int, str], int] = {}
-    for from_block, to_block, condition in links.shaped:
+    for from_block, to_block, impairment in links.shaped:
         # The empty owner stands for all nodes of the block, which then share one group.
         owners = links.blocks[from_block] if from_block in per_source_blocks else [""]
         for owner in owners:
             group = group_numbers.setdefault((from_block, owner), len(group_numbers))
             for name in [owner] if owner else links.blocks[from_block]:
                 groups.update(dict.fromkeys(addresses(name), group))
-            reserved_for = owner if condition.rate_bit_s else ""
-            class_number = number((condition, reserved_for))
+            # Only a rate limit needs a class per source. Other impairments share an unreserved class.
+            reserved_for = owner if impairment.rate_bit_s else ""
+            class_number = number((impairment, reserved_for))
             for target in links.blocks[to_block]:
                 classes.update({(group, address): class_number for address in addresses(target)})
     return Layout(groups, classes)
