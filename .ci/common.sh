@@ -85,15 +85,19 @@ checkers() {
   stage .venv/bin/python docs/generate.py --check
 }
 
-# on_newest_python ARGUMENT...: run tests on the newest supported Python that is installed.
-on_newest_python() {
+# Install the project for the newest supported Python on this machine.
+make_newest_venv() {
   for python in python3.13 "$HOME"/.pyenv/versions/3.13.*/bin/python python3.12 "$HOME"/.pyenv/versions/3.12.*/bin/python; do
     if "$python" --version 2>/dev/null; then
-      make_venv "$python" .venv-highest
-      run_tests .venv-highest -o cache_dir=.pytest_cache_highest "$@"
+      make_venv "$python" "$scratch/newest"
       return
     fi
   done
   echo "neither Python 3.13 nor 3.12 is installed: put one on PATH, or install it with pyenv" >&2
   return 1
+}
+
+# on_newest_python ARGUMENT...: run tests in the environment of make_newest_venv.
+on_newest_python() {
+  run_tests "$scratch/newest" -o cache_dir="$scratch/pytest-cache" "$@"
 }

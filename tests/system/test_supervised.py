@@ -78,7 +78,8 @@ def test_a_start_that_fails_between_two_polls_prevents_a_held_verdict(
     with ExternalNetwork(3) as network:
         network.end("n1")
         script = f"{start}; exec nsenter --net=/run/netns/{network.netns['n1']} sleep 999"
-        supervisor = ["sh", "-c", 'while :; do sh -c "$@"; sleep 0.2; done', "loop", script, str(marker)]
+        # Restarts must not be in step with the samples (0.5 s), or every sample finds a respawned process.
+        supervisor = ["sh", "-c", 'while :; do sh -c "$@"; sleep 0.3; done', "loop", script, str(marker)]
         loop = subprocess.Popen(supervisor, start_new_session=True, stderr=subprocess.DEVNULL)
         try:
             text = SCENARIO.format(mark=network.mark, python=sys.executable, fault="FAULT")
