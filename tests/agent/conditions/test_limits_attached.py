@@ -5,11 +5,14 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from faults.agent.conditions.limits.disk_full import Ballast
+from faults.agent.event_loop import Loop
 from tests.agent.host_agent_client import FoundAgent
 from tests.agent.resource_hogs import group_of
 from tests.builders.agent_client import Refused
@@ -155,6 +158,31 @@ def test_dedicated_disk_is_filled_throttled_and_restored(
     assert snapshot(marked=str(disk)) == before
     assert os.statvfs(disk).f_bfree == free
     assert groups_of(agent) == []
+
+
+def test_disk_that_was_already_full_is_not_reported_as_a_lapse(
+    network: ExternalNetwork, alone: FoundAgent, disk: Path
+) -> None:
+    alone.attach(network, "n1", data=str(disk))
+    with (disk / "own data").open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize)
+    assert alone.change(1, {"limits": {"n1": {"disk_full": True}}})["problems"] == []
+    time.sleep(1)  # the agent checks its faults four times per second
+    assert alone.change(2)["problems"] == []
+    assert [event for event in alone.events if event["event"] == "lapsed"] == []
+
+
+def test_ballast_file_counts_as_deleted_only_after_it_was_written(disk: Path) -> None:
+    loop, errors = Loop(), []
+    ballast = Ballast(loop, str(disk), "test")
+    assert not ballast.was_deleted()
+    ballast.fill(errors.append)
+    while not errors:
+        assert not ballast.was_deleted()
+        loop.step()
+    assert (errors, ballast.full(), ballast.was_deleted()) == ([None], True, False)
+    os.unlink(ballast.path)
+    assert ballast.was_deleted()
 
 
 def test_externally_raised_disk_limit_is_reported_as_a_lapse(

@@ -69,6 +69,7 @@ class Ballast:
         self.path = os.path.join(folder, BALLAST + owner)
         self._child = 0
         self._pidfd = -1
+        self._was_written = False
 
     def fill(self, done: Done) -> None:
         """Fill the disk with a ballast file in a child process, then pass an error or None to ``done``.
@@ -91,6 +92,7 @@ class Ballast:
 
         def on_child_exit() -> None:
             self._reap()
+            self._was_written = True
             with open(read_fd, "rb") as pipe:
                 done(pipe.read().decode() or None)
 
@@ -99,6 +101,10 @@ class Ballast:
     def full(self) -> bool:
         """Return whether the file system has no available blocks."""
         return not os.statvfs(self._folder).f_bavail
+
+    def was_deleted(self) -> bool:
+        """Return whether the file is missing after a fill. A disk that was already full never gets one."""
+        return self._was_written and not os.path.exists(self.path)
 
     def free(self) -> str | None:
         """Stop any running fill and delete the file; return an error message or None."""

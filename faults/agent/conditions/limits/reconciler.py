@@ -6,7 +6,6 @@ If the agent is killed, its undo records and cgroup names identify what must be 
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, ClassVar
@@ -229,7 +228,7 @@ class LimitsReconciler:
         for name in self._desired:
             error = self._node_limits[name].missing()
             filler = self._fillers.get(name)
-            if error is None and filler and isinstance(filler, Ballast) and not os.path.exists(filler.path):
+            if error is None and isinstance(filler, Ballast) and filler.was_deleted():
                 error = f"{filler.path} is gone"
             if error:
                 drift[name] = error
