@@ -31,7 +31,7 @@ def versions(live, node: str) -> list[tuple[str, str]]:
 def test_rolling_upgrade_and_rollback_are_verified(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 3s, upgrade: {of: [s1, s2, s3], to: v2}, roll: 1s, name: up}\n"
-        "expect:\n  - {during: up, that: {up: {of: up}}}\n"
+        "expect:\n  - {during: up, that: up}\n"
         "  - {after: up, within: 1s, hold: 500ms, that: up}\n"
     )
     live = trial(scenario(text, network=TWO), "--json")

@@ -77,6 +77,12 @@ def test_node_that_is_unresponsive_after_the_grace_violates_up(journal):
     assert result(journal, NO_CONFLICT).verdict == "unknown"
 
 
+@pytest.mark.parametrize(("condition", "verdict"), [("up", "held"), ({"up": {"of": ["n1"]}}, "violated")])
+def test_up_grants_no_grace_to_a_node_that_it_names(condition, verdict):
+    journal = restart().split(30, 40, [["n1", "n2"], ["n3", "n4"]])
+    assert result(journal, condition, "during", of="split").verdict == verdict
+
+
 def test_the_grace_is_not_used_as_a_recovery_deadline():
     assert result(restart(), "up", "after", of="crash", within="30s", hold="1s").verdict == "violated"
 
