@@ -77,7 +77,7 @@ def engine(*, remapped: bool = False) -> Engine:
     lock = _share(folder.with_suffix(".lock"))
     found = Engine(folder)
     try:
-        fcntl.lockf(lock, fcntl.LOCK_EX)  # of another kind than the shared one: it says who starts the engine
+        fcntl.lockf(lock, fcntl.LOCK_EX)  # independent of the shared lock; its holder starts the engine
         if not ((folder / "ready").exists() and (folder / "socket").exists()):  # a teardown may have failed
             _start(found, folder.with_suffix(".lock"))
         fcntl.lockf(lock, fcntl.LOCK_UN)

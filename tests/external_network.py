@@ -237,7 +237,7 @@ class ExternalNetwork:
             for a, sock in socks.items():
                 stack.enter_context(sock)
                 selector.register(sock, selectors.EVENT_READ, owner[a])
-            for _ in range(2):  # the first may have been lost to nobody knowing the neighbour
+            for _ in range(2):  # the first packet may be lost during neighbour resolution
                 for a, sock in socks.items():
                     for b in owner:
                         if owner[a] != owner[b] and (":" in a) == (":" in b):
@@ -411,7 +411,7 @@ def in_thread(call: Callable[[], Any]) -> Any:
 
 
 def _node(name: str, port: int, host: str) -> None:
-    """Answer HTTP with who and when, and datagrams with themselves."""
+    """Respond to HTTP requests with the node's identity and time, and echo datagrams."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     stream, packets = (
         _listener(family, kind, host, port) for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM)

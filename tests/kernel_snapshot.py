@@ -45,7 +45,7 @@ class Snapshot:
 
 
 def snapshot(namespaces: Mapping[str, Namespace] | None = None, *, marked: str = "seatrial") -> Snapshot:
-    """Look at everything now; ``namespaces`` by a name of the test's own."""
+    """Capture the current kernel state. ``namespaces`` is keyed by names that the test chooses."""
     given = {name: _path(where) for name, where in (namespaces or {}).items()}
     inside = {
         f"{name}: {what}": _command_output(path, argv)

@@ -169,7 +169,7 @@ class Hosts:
         return subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=90, check=False)
 
     def close(self) -> None:
-        """End the servers and take the hosts away; who is left in their namespaces was let go of."""
+        """Stop the servers and remove the hosts; processes left in their namespaces had been detached."""
         for name in list(self._servers):
             self.stop(name)
         for space in set(self.spaces.values()) - set(self._network.netns.values()):

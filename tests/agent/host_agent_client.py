@@ -65,7 +65,7 @@ class FoundAgent(Agent):
         return dict(self.ask("attach", nodes=nodes)["nodes"])
 
     def close(self) -> None:
-        """Say goodbye, and see to it that the daemon ends."""
+        """Close the session and make sure that the daemon exits."""
         try:
             if self.process.poll() is None:
                 with contextlib.suppress(Exception):

@@ -155,7 +155,7 @@ def clocks(stage: Stage, model: NetworkModel) -> Iterator[str]:
         expected = [(at, condition.error_at(at - wall)) for at in (before, (before + after) / 2, after)]
         low, high = (end(at + error for at, error in expected) for end in (min, max))
         if not low - _CLOCK_S <= clock <= high + _CLOCK_S:
-            yield f"{name} tells {clock - before:+.4f} s, not {low - before:+.4f} to {high - before:+.4f}"
+            yield f"{name} reads {clock - before:+.4f} s, not {low - before:+.4f} to {high - before:+.4f}"
 
 
 # --- limits
@@ -279,7 +279,7 @@ class Arrivals:
     """By number, of the first copy that came whole."""
     copies: int = 0
     """Whole ones, of whatever number."""
-    bent: int = 0
+    corrupted: int = 0
 
 
 def _links(stage: Stage, model: NetworkModel, count: int, port: int = _WITNESS) -> Iterator[str]:
@@ -294,14 +294,14 @@ def _links(stage: Stage, model: NetworkModel, count: int, port: int = _WITNESS) 
 
 def _mismatches(seen: Arrivals, expected: LinkCondition | None, count: int) -> Iterator[str]:
     if expected is None:
-        if seen.copies or seen.bent:
-            yield f"{seen.copies + seen.bent} of {count} passed a cut"
+        if seen.copies or seen.corrupted:
+            yield f"{seen.copies + seen.corrupted} of {count} passed a cut"
         return
     # A bit turned in the head of a datagram loses it.
     lost = expected.loss * (1 - expected.duplicate)
     yield from _unlike(
         "lost",
-        count - len(seen.delays) - seen.bent,
+        count - len(seen.delays) - seen.corrupted,
         lost,
         count,
         loose=expected.corrupt * 0.1 + expected.duplicate * expected.corrupt,
@@ -315,7 +315,7 @@ def _mismatches(seen: Arrivals, expected: LinkCondition | None, count: int) -> I
     )
     yield from _unlike(
         "bent",
-        seen.bent,
+        seen.corrupted,
         expected.corrupt * (1 - lost),
         count,
         loose=0.1 * expected.corrupt + expected.duplicate * expected.corrupt,
@@ -408,7 +408,7 @@ def _take(one: socket.socket, link: Callable[[str], Arrivals | None], mark: byte
         if its != mark and data[8:] and sum(x != y for x, y in zip(its, mark, strict=True)) > 1:
             continue  # of another round
         if data != _with_checksum(data[:-4]):
-            arrivals.bent += 1
+            arrivals.corrupted += 1
             continue
         arrivals.copies += 1
         arrivals.delays.setdefault(number, late)

@@ -39,7 +39,7 @@ class Stage:
     the nodes that have not started.
     """
 
-    ground = ""
+    network_kind = ""
     agent: Agent
     addresses: Mapping[str, str]
     records: str
@@ -106,7 +106,7 @@ class Stage:
         return self.at(name) if self.disk else None
 
     def open_records(self) -> list[Any]:
-        """Undo records that are open. What the ground itself needs, as its disks, is in it all the time."""
+        """Return the open undo records, which always include the network's own resources, such as disks."""
         return read_open(self.records) if os.path.isdir(self.records) else []
 
     def rows(self, name: str) -> list[dict[str, Any]]:
@@ -145,7 +145,7 @@ class Stage:
 class LabStage(Stage):
     """Nodes of an agent that made their namespaces."""
 
-    ground = "lab"
+    network_kind = "lab"
 
     def __init__(self, disk: str = "", waiting: Sequence[str] = ()) -> None:
         super().__init__(disk, waiting)
@@ -236,7 +236,7 @@ class LabStage(Stage):
 class FoundStage(Stage):
     """Externally started nodes in external namespaces. The agent has commands to restart them."""
 
-    ground = "found"
+    network_kind = "found"
 
     def __init__(self, disk: str = "", waiting: Sequence[str] = ()) -> None:
         super().__init__(disk, waiting)
@@ -357,17 +357,17 @@ class StagePool:
     def __init__(self) -> None:
         self._stages: dict[tuple[str, str], Stage] = {}
 
-    def take(self, ground: str, disk: str = "", waiting: Sequence[str] = ()) -> Stage:
+    def take(self, network_kind: str, disk: str = "", waiting: Sequence[str] = ()) -> Stage:
         """Return a pooled stage or a new one. It is closed at the end unless the test returns it as clean."""
-        kept = None if waiting else self._stages.pop((ground, disk), None)
-        stage = kept or STAGES[ground](disk, waiting)
+        kept = None if waiting else self._stages.pop((network_kind, disk), None)
+        stage = kept or STAGES[network_kind](disk, waiting)
         stage.clean = False
         return stage
 
     def put_back(self, stage: Stage) -> None:
         """Keep or close it."""
         if stage.clean and not stage.waiting:
-            self._stages[stage.ground, stage.disk] = stage
+            self._stages[stage.network_kind, stage.disk] = stage
         else:
             stage.close()
 

@@ -65,7 +65,7 @@ while True:
     print(int(count / (time.monotonic() - began)), flush=True)
     time.sleep(0.5)
 """
-"""Says again and again how many bytes a second it could write in 1.5 s, never flushing to the disk."""
+"""Repeatedly prints its write throughput in bytes per second over 1.5 s, never flushing to the disk."""
 
 
 def program(name: str, folder: Path, text: str, **fields: object) -> dict[str, object]:

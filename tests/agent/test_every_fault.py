@@ -29,11 +29,11 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(240)]
 
 SEED = os.environ.get("SEATRIAL_SEED", "1")
 COUNT = 150
-"""Datagrams that tell of each link where links are shaped."""
+"""Number of probe datagrams per link when links are shaped."""
 CLOSED = 7302
 """The port that is closed where some are."""
 GROWN_S = 0.5
-"""After this long a drift is many times what a look at a clock is wrong by."""
+"""After this time, the accumulated drift is many times the error of a clock reading."""
 Fields = dict[str, Any]
 
 
@@ -176,23 +176,23 @@ def stage_pool() -> Iterator[StagePool]:
 
 
 @pytest.fixture
-def stage(ground: str, case: Case, stage_pool: StagePool) -> Iterator[Stage]:
-    instance = stage_pool.take(ground, case.disk, ["n4"] if case.waits else [])
+def stage(network_kind: str, case: Case, stage_pool: StagePool) -> Iterator[Stage]:
+    instance = stage_pool.take(network_kind, case.disk, ["n4"] if case.waits else [])
     yield instance
     stage_pool.put_back(instance)
 
 
 ALL = [
-    pytest.param(ground, kind, case, id=f"{kind}-{number}-{ground}")
+    pytest.param(network_kind, kind, case, id=f"{kind}-{number}-{network_kind}")
     for kind, cases in CASES.items()
     for number, case in enumerate(cases)
-    for ground in STAGES
+    for network_kind in STAGES
 ]
 
 
-@pytest.mark.parametrize(("ground", "kind", "case"), ALL)
+@pytest.mark.parametrize(("network_kind", "kind", "case"), ALL)
 def test_fault_takes_effect_and_is_fully_removed(
-    ground: str, kind: str, case: Case, stage: Stage, request: pytest.FixtureRequest
+    network_kind: str, kind: str, case: Case, stage: Stage, request: pytest.FixtureRequest
 ) -> None:
     rng = random.Random(f"{SEED} {request.node.name}")
     fault = catalogue()[kind].model_validate(case.fields(rng))
@@ -203,8 +203,8 @@ def test_fault_takes_effect_and_is_fully_removed(
     before, records = stage.snapshot(), stage.open_records()
     pids = {n: stage.processes(n) for n in present}
     stage.agent.ask("renew", lease=60)
-    if ground in case.refused:
-        with pytest.raises(Refused, match=case.refused[ground]):
+    if network_kind in case.refused:
+        with pytest.raises(Refused, match=case.refused[network_kind]):
             stage.change(fault.effect(healthy, Hit(chosen, time.monotonic())))
     elif fault.momentary:
         MOMENTARY[kind](stage, fault, chosen, healthy)
@@ -216,7 +216,7 @@ def test_fault_takes_effect_and_is_fully_removed(
     assert differences(before, after(stage, before)) == []
     assert stage.open_records() == records
     assert [e for e in stage.agent.events if e["event"] in ("lapsed", "problem")] == []
-    restarted = set(chosen.targets) if ENDS & fault.claims() and ground not in case.refused else set()
+    restarted = set(chosen.targets) if ENDS & fault.claims() and network_kind not in case.refused else set()
     assert {n for n in present if stage.processes(n) != pids[n]} == restarted - set(stage.waiting)
     gone = restarted - set(stage.waiting) if getattr(fault, "wipe", False) else set()
     assert {n for n in present if not (stage.at(n) / NOTE).exists()} == gone

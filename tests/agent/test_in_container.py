@@ -185,7 +185,7 @@ def test_heal_undoes_the_faults_of_an_agent_whose_container_was_killed(network: 
     finally:
         agent.process.kill()  # a client of the engine does not hear that the container is gone
     assert not os.path.exists(f"/proc/{agent.pid}/ns/net")
-    assert wait_for(lambda: network.connects("n2", "n1"))  # by the kernel, with nobody of ours alive
+    assert wait_for(lambda: network.connects("n2", "n1"))  # healed by the kernel, without any agent
     assert stopped(network.pid("n1"))
     assert abs(network.ahead_s("n2") - 3600) < 5
 

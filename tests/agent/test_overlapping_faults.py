@@ -56,7 +56,7 @@ def draw(stage: Stage, rng: random.Random) -> list[GeneratedFault]:
     for _ in range(rng.randint(2, MOST)):
         kind = rng.choice(kinds)
         case = rng.choice(
-            [c for c in CASES[kind] if c.disk in ("", DISK) and stage.ground not in c.refused] or [None]
+            [c for c in CASES[kind] if c.disk in ("", DISK) and stage.network_kind not in c.refused] or [None]
         )
         if case is None:
             continue
@@ -126,18 +126,18 @@ def stage_pool() -> Iterator[StagePool]:
 
 
 @pytest.fixture
-def stage(ground: str, stage_pool: StagePool) -> Iterator[Stage]:
-    instance = stage_pool.take(ground, DISK)
+def stage(network_kind: str, stage_pool: StagePool) -> Iterator[Stage]:
+    instance = stage_pool.take(network_kind, DISK)
     yield instance
     stage_pool.put_back(instance)
 
 
 @pytest.mark.parametrize("example", range(EXAMPLES))
-@pytest.mark.parametrize("ground", list(STAGES))
+@pytest.mark.parametrize("network_kind", list(STAGES))
 def test_kernel_state_matches_the_model_under_random_overlapping_faults(
-    ground: str, example: int, stage: Stage
+    network_kind: str, example: int, stage: Stage
 ) -> None:
-    rng = random.Random(f"{SEED} {ground} {example}")
+    rng = random.Random(f"{SEED} {network_kind} {example}")
     healthy = NetworkModel(NAMES)
     assert agrees(stage, healthy) == []
     before, records = stage.snapshot(), stage.open_records()

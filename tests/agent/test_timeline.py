@@ -180,7 +180,7 @@ def test_agent_has_realtime_priority_that_its_nodes_do_not_inherit(ready: Agent)
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
         os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
     except PermissionError:
-        pytest.skip("nobody may come first here")
+        pytest.skip("the scheduling priority cannot be raised here")
     first = [p for p in process_tree(ready) if os.sched_getscheduler(p) in (RR, RR | os.SCHED_RESET_ON_FORK)]
     assert len(first) == 1, "the agent alone, none of its helpers"
     own_priority = os.getpriority(os.PRIO_PROCESS, 0)

@@ -59,7 +59,7 @@ def fork(agent: socket.socket, asked: dict, descriptors: list[int]) -> None:
 
 
 def reap(agent: socket.socket) -> None:
-    """Tell of children that ended."""
+    """Report child processes that have exited."""
     while names:
         pid, status = os.waitpid(-1, os.WNOHANG)
         if not pid:

@@ -93,7 +93,7 @@ def execs(tracer: Keeper) -> None:
             for i, line in enumerate((None, {"offset_ns": HOUR})):
                 tracer.set("a", node.inode, line)
                 begin = time.perf_counter()
-                node.say("x\n")
+                node.send_input("x\n")
                 node.line()
                 took[i] = min(took[i], (time.perf_counter() - begin) / 100)
         print(f"{'fork + exec (baseline)':32} {took[0] * 1e3:8.2f} ms")

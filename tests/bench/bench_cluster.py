@@ -42,7 +42,7 @@ ROUNDS = 10
 CLOCKS_S = 0.1
 """Hosts' clocks are compared through streams, which a busy machine slows down: so early it may begin."""
 PORT = 5
-"""Where nobody listens."""
+"""A port with no listener."""
 
 BLACKHOLE = """
 import fcntl, socket, struct
@@ -112,7 +112,7 @@ class Talk:
             name: inside(found[name], lambda: socket.socket(type=socket.SOCK_DGRAM)) for name in self._partner
         }
         for sock in self._socks.values():
-            sock.setsockopt(socket.SOL_SOCKET, 33, 1 << 24)  # SO_RCVBUFFORCE: nobody reads meanwhile
+            sock.setsockopt(socket.SOL_SOCKET, 33, 1 << 24)  # SO_RCVBUFFORCE: the socket is read only later
             sock.setblocking(False)
             sock.bind(("0.0.0.0", PORT))
         self._sent: dict[str, list[float]] = {}
@@ -177,7 +177,7 @@ class Ground:
 
 
 def scheduled(session: Session, talk: Talk) -> list[float]:
-    """Cut the halves some times by the agents; when that was in force at the last pod, each time."""
+    """Partition the halves repeatedly through the agents; return each activation time at the last pod."""
     one, other = talk.halves
     parted = session.healthy.with_cut(one, other).with_cut(other, one)
     took = []

@@ -65,16 +65,16 @@ def main() -> None:
             )
         took = f"{bug or 'none':28} {time.monotonic() - start:5.0f} s"
         try:
-            told = json.loads(done.stdout)
+            report = json.loads(done.stdout)
         except ValueError:
             sys.exit(f"{took} exit {done.returncode}: {done.stderr.strip()}")
-        found = told["found"]
+        found = report["found"]
         if found is None:
-            print(took, f"{told['trials']:3} trials  nothing", flush=True)
+            print(took, f"{report['trials']:3} trials  nothing", flush=True)
             continue
         again = "{broke} of {tried}".format(**found["confirmed"])
         steps = "; ".join(json.dumps(step) for step in found["timeline"])
-        print(took, f"{told['trials']:3} trials  {again}  {steps}  {found['reason'][:90]}", flush=True)
+        print(took, f"{report['trials']:3} trials  {again}  {steps}  {found['reason'][:90]}", flush=True)
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ def built(edges: graph_algorithms.Edges, nodes: tuple[str, ...]) -> nx.Graph[str
 
 
 def cpu_ms(work: Callable[[], Any]) -> float:
-    """Processor time of one call."""
+    """Return the CPU time of one call."""
     began = time.process_time()
     work()
     took = 1000 * (time.process_time() - began)

@@ -130,7 +130,7 @@ def point(height: int, chain: str) -> list[Any]:
 
 
 def cost(*arguments: str) -> tuple[float, float]:
-    """Processor time (s) and peak memory (MB) of one Python process."""
+    """Return the CPU time (s) and peak memory (MB) of one Python process."""
     child = subprocess.Popen([sys.executable, *arguments], stdout=subprocess.DEVNULL, cwd=ROOT)
     _, status, usage = os.wait4(child.pid, 0)
     child.returncode = os.waitstatus_to_exitcode(status)

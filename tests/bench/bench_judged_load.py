@@ -98,8 +98,8 @@ def main() -> None:
             file.writelines(json.dumps(event, separators=(",", ":")) + "\n" for event in events(60 * minutes))
         alone, judged = measured(ALONE, path), measured(JUDGED, path)
     print(f"{minutes} min of {RATE} requests a second, {minutes * 60 * PER * len(NAMES)} in all")
-    print(f"judged:       {judged[0]:6.1f} s of processor time, {judged[1]:4.0f} MB")
-    print(f"read as JSON: {alone[0]:6.1f} s of processor time, {alone[1]:4.0f} MB")
+    print(f"judged:       {judged[0]:6.1f} s of CPU time, {judged[1]:4.0f} MB")
+    print(f"read as JSON: {alone[0]:6.1f} s of CPU time, {alone[1]:4.0f} MB")
 
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ def measure_seatrial(folder: str, nodes: int) -> None:
         began, before, other_cpu_s = time.monotonic(), cpu_s(int(children[0])), cpu_s(monitor.pid)
         time.sleep(LONG_S)
         lasted = time.monotonic() - began
-        used, eyes = cpu_s(int(children[0])) - before, cpu_s(monitor.pid) - other_cpu_s
+        used, monitor_s = cpu_s(int(children[0])) - before, cpu_s(monitor.pid) - other_cpu_s
         monitor.ask("unload", load="it")
         recorded = WorkloadEvents(monitor.events)
         late = max(e["late_s"] for e in monitor.events if e["event"] == "load")
@@ -83,8 +83,9 @@ def measure_seatrial(folder: str, nodes: int) -> None:
         others = sum(map(len, (*recorded.refused.values(), *recorded.unknown.values())))
         print(
             f"{nodes} nodes: {len(ms) / (lasted + 1):.0f} requests/s for {used / lasted:.1%} of a core "
-            f"(the eye {eyes / lasted:.1%}); median {ms[len(ms) // 2]} ms, p99 {ms[len(ms) * 99 // 100]} ms; "
-            f"{others} without success; at most {late * 1000:.1f} ms late ourselves"
+            f"(monitor {monitor_s / lasted:.1%}); median {ms[len(ms) // 2]} ms, "
+            f"p99 {ms[len(ms) * 99 // 100]} ms; "
+            f"{others} without success; maximum send lag {late * 1000:.1f} ms"
         )
     finally:
         monitor.close()

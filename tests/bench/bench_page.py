@@ -79,7 +79,7 @@ def main() -> None:
         cpu_s, peak = cost("-m", "runner.cli.main", "report", str(run))
         page = run / "report.html"
         print(f"{options.nodes} nodes: {page.stat().st_size / 1e6:.2f} MB")
-        print(f"  made in   {cpu_s:5.1f} s of processor time, {peak:.0f} MB; judged in {judged:.1f} s")
+        print(f"  made in   {cpu_s:5.1f} s of CPU time, {peak:.0f} MB; judged in {judged:.1f} s")
         print(f"  ratio     {cpu_s / judged:5.1f}")
         if shutil.which("chromedriver"):
             print(f"  shown in  {shown_s(page):5.1f} s")

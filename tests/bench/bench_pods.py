@@ -187,7 +187,7 @@ def watch(cluster: api.Cluster, namespace: str) -> None:
             what.append((at - began) * 1000)
     follower.end()
     print(
-        f"a pod that is deleted: told after {statistics.median(gone_ms):.0f} ms, its replacement after "
+        f"pod deletion: reported after {statistics.median(gone_ms):.0f} ms, its replacement after "
         f"{statistics.median(new_ms):.0f} ms; {cluster.requests - requests_before} request(s) "
         f"for {REPLACED} of them"
     )

@@ -63,7 +63,7 @@ def main() -> None:
     seatrial_result = statistics.median(took)
     print(f"{n} nodes, 8 peers each, {len(truth)} edges, both exact")
     print(
-        f"eye, request to reply   {1000 * seatrial_result:8.1f} ms (median of {REPEATS}, aim 10 "
+        f"monitor, round trip     {1000 * seatrial_result:8.1f} ms (median of {REPEATS}, aim 10 "
         "ms at 100 nodes)"
     )
     print(f"ss, one per namespace   {1000 * ss:8.1f} ms")

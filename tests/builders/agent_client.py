@@ -119,7 +119,9 @@ class Agent:
             if left <= 0:
                 raise AssertionError(f"{what} did not come within {within} s; events: {self.events}")
             if not self._read(left):
-                raise AssertionError(f"the agent ended before {what} came; it said: {self._complaints()}")
+                raise AssertionError(
+                    f"the agent exited before {what} arrived; its output: {self._complaints()}"
+                )
 
     def _complaints(self) -> str:
         assert self.process.stderr

@@ -39,11 +39,11 @@ def _above(path: str) -> Iterable[str]:
         path = os.path.dirname(path)
 
 
-def started_as(who: str) -> Agent:
+def started_as(user: str) -> Agent:
     """Start an agent as ``root`` or as ``nobody`` (the current user, unless that is root)."""
-    if who == "root" and os.geteuid() != 0:
+    if user == "root" and os.geteuid() != 0:
         pytest.skip("needs root")
-    if who == "nobody" and os.geteuid() == 0:
+    if user == "nobody" and os.geteuid() == 0:
         if not shutil.which("setpriv"):
             pytest.skip("needs setpriv")
         prefix = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
@@ -106,7 +106,7 @@ def alive(pid: int) -> bool:
 
 
 def wait_for(what: Callable[[], bool], within: float = 10.0) -> bool:
-    """Look again until it is so; False if it was not in time."""
+    """Poll until the condition holds; return False on timeout."""
     deadline = time.monotonic() + within
     while not what():
         if time.monotonic() > deadline:
@@ -120,7 +120,7 @@ class Lab:
 
     def __init__(self, agent: Agent, count: int) -> None:
         if os.geteuid() != 0:
-            pytest.skip("only root can look into the agent's namespaces from outside")
+            pytest.skip("inspecting the agent's namespaces from outside requires root")
         self.agent = agent
         self.names = [f"n{i}" for i in range(1, count + 1)]
         self.addresses = agent.ask("create", nodes=[node(n) for n in self.names])["addresses"]

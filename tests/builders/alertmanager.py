@@ -27,7 +27,7 @@ def free_port():
 
 
 class Receiver(ThreadingHTTPServer):
-    """Whoever is on call: knows how often each alert woke them."""
+    """A mock on-call receiver that counts the notifications for each alert."""
 
     daemon_threads = True
 

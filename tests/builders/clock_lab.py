@@ -23,7 +23,7 @@ SECOND = 1_000_000_000
 HOUR = 3600 * SECOND
 _libc = ctypes.CDLL(None)
 
-needs_clock = pytest.mark.skipif(not available()[0], reason=f"clocks cannot be bent here: {available()[1]}")
+needs_clock = pytest.mark.skipif(not available()[0], reason=f"clock skew is unavailable: {available()[1]}")
 
 
 def true_ns() -> int:
@@ -56,7 +56,7 @@ class Node:
     def pid(self) -> int:
         return self.process.pid
 
-    def say(self, text: str) -> None:
+    def send_input(self, text: str) -> None:
         assert self.process.stdin
         self.process.stdin.write(text.encode())
         self.process.stdin.flush()
@@ -67,7 +67,7 @@ class Node:
 
     def ask(self, text: str = "t") -> list[int]:
         """Send a command to ``shows`` and return the numbers in its response."""
-        self.say(text)
+        self.send_input(text)
         return [int(word) for word in self.line().split()]
 
     def finish(self) -> str:
@@ -81,7 +81,7 @@ class Node:
 
 
 def start(argv: Sequence[str], env: dict[str, str] | None = None) -> Node:
-    """Run a program in a new network namespace (and user namespace, for those who are not root)."""
+    """Run a program in a new network namespace (and user namespace, unless running as root)."""
     how = ["unshare", "-n", "--"] if os.geteuid() == 0 else ["unshare", "-Urn", "--"]
     process = subprocess.Popen(
         [*how, *argv], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, **(env or {})}

@@ -51,10 +51,10 @@ class World:
     edges: Callable[[float], list[tuple[str, str]]] | None = None
     reach: Callable[[float], dict[str, Any] | None] = lambda t: None
     missed: Callable[[float], bool] = lambda t: False
-    looks: Callable[[float, str], str] | None = None
-    """What the eye sees of processes; None: what the model wants."""
+    process_state: Callable[[float, str], str] | None = None
+    """The process state that the monitor observes; None: the state that the model specifies."""
     born: Callable[[float, str], float] | None = None
-    """Since when the eye sees the oldest of them there; None: since the last one was told to be started."""
+    """The observed start time of a node's oldest process; None: the time of the last reported start."""
 
     def mesh(self, t: float) -> list[tuple[str, str]]:
         return [(a, b) for i, a in enumerate(self.nodes) for b in self.nodes[i + 1 :]]
@@ -72,7 +72,7 @@ class Journal:
     left: list[str] = field(default_factory=list)
     ends: bool = True
     led: bool = True
-    """What is expected is asked from elsewhere, so that a scenario need not say it."""
+    """Expectations are requested externally, so the scenario need not specify them."""
     learnt: dict[str, float] = field(default_factory=lambda: {"hold_s": 3.0, "interval_s": 1.0})
 
     def add(self, event: str, t: float, **fields: Any) -> "Journal":
@@ -224,7 +224,7 @@ class Journal:
                 entries[node] = entry
             event: dict[str, Any] = {"t": t, "event": "sample", "n": n, "key": False, "nodes": entries}
             event["processes"] = {
-                node: (self.world.looks or self._wanted)(t, node) for node in self.world.nodes
+                node: (self.world.process_state or self._wanted)(t, node) for node in self.world.nodes
             }
             event["born"] = {node: (self.world.born or self._born)(t, node) for node in self.world.nodes}
             edges = (self.world.edges or self.world.mesh)(t)

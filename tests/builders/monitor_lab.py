@@ -146,7 +146,7 @@ class Lab:
             code = 1
             try:
                 self._enter(i)
-                os.closerange(3, 1024)  # above all the other end of an eye's stream
+                os.closerange(3, 1024)  # especially the other end of a monitor's stream
                 program()
                 code = 0
             finally:
@@ -218,7 +218,7 @@ class MonitorClient:
 
     def _next(self) -> dict[str, Any]:
         line = self._stream.readline()
-        assert line, "the eye has ended"
+        assert line, "the monitor has exited"
         message: dict[str, Any] = json.loads(line)
         return message
 

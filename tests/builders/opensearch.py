@@ -71,11 +71,11 @@ def opensearch(folder):
         "OPENSEARCH_JAVA_HOME": str(home.parents[1] / "lib/jvm"),
         "OPENSEARCH_TMPDIR": str(folder),
     }
-    # It refuses to be root; root's own files are still its own as somebody else in a namespace.
-    somebody = ["unshare", "--user", "--map-user=1000"] if os.geteuid() == 0 else []
+    # OpenSearch refuses to run as root. Under another UID in a user namespace, it still owns root's files.
+    as_non_root = ["unshare", "--user", "--map-user=1000"] if os.geteuid() == 0 else []
     with (
         (folder / "out").open("w") as out,
-        subprocess.Popen([*somebody, str(program)], env=environment, stdout=out, stderr=out) as process,
+        subprocess.Popen([*as_non_root, str(program)], env=environment, stdout=out, stderr=out) as process,
     ):
         try:
             yield server

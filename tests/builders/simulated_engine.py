@@ -77,7 +77,7 @@ class Hosts:
         self.refuses: Mapping[str, LinkError] = {}
         """Request → what it is answered."""
         self.silent: frozenset[str] = frozenset()
-        """Who answers nothing."""
+        """Nodes that do not respond."""
         self.blind = False
         self.hello = {"now": clock.to_monotonic(0.0), "pid": 1}
         self.capabilities = {"here": dict.fromkeys(CAN, True)}
@@ -102,7 +102,7 @@ class Hosts:
         """The fields of every request of a kind."""
         return [fields for _, action, fields in self.asked if action == do]
 
-    def tell(self, event: str, **fields: Any) -> None:
+    def emit(self, event: str, **fields: Any) -> None:
         """Report something that happens now."""
         self.put({"event": event, "at": self.clock.to_monotonic(self.clock.t), **fields})
 
@@ -118,7 +118,7 @@ class Hosts:
             self._beat()
             now = self.clock.to_monotonic(self.clock.t)
             host = {"at": now, "done": now, "raw": now}
-            self.tell("began", key=change["key"], asked=change["at"], done=now, hosts={"here": host})
+            self.emit("began", key=change["key"], asked=change["at"], done=now, hosts={"here": host})
 
     def _watch(self, pairs: Sequence[Sequence[str]], **_: Any) -> None:
         self._pairs = dict.fromkeys(map(tuple, pairs))
@@ -128,7 +128,7 @@ class Hosts:
         return {"nodes": list(self.names), "missing": {}}
 
     def _logs(self, **_: Any) -> Mapping[str, Any]:
-        self.tell("log_read", nodes=dict.fromkeys(self.names, 0), behind={}, absent=[])
+        self.emit("log_read", nodes=dict.fromkeys(self.names, 0), behind={}, absent=[])
         return {"at": self.clock.to_monotonic(self.clock.t + 0.001)}
 
     def _beat(self) -> None:
@@ -137,7 +137,7 @@ class Hosts:
         for pair, reported in self._pairs.items():
             if reported is not (through := pair not in cut):
                 self._pairs[pair] = through
-                self.tell(
+                self.emit(
                     "beat", pair=list(pair), through=through, since=self.clock.to_monotonic(self.clock.t)
                 )
 
@@ -156,7 +156,7 @@ class Hosts:
             {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}
         )
         answers = {n: "refused" if n in self.silent else True for n in self.names}
-        self.tell(
+        self.emit(
             "sample",
             answers=answers,
             bodies={n: body for n in self.names if n not in self.silent},

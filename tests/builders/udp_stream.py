@@ -79,7 +79,7 @@ def stream(
         nonlocal last
         try:
             data = receiver.recv(size + 64)
-        except BlockingIOError:  # nothing, or the kernel looked into it and threw it away
+        except BlockingIOError:  # no datagram, or the kernel validated and dropped it
             return False
         last = time.monotonic()
         number, at = struct.unpack_from("=Id", data)

@@ -25,7 +25,7 @@ def main(argv: list[str]) -> int:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--count", type=int, default=20, help="tries of each ground and injury")
+    parser.add_argument("--count", type=int, default=20, help="attempts per network kind and failure mode")
     parser.add_argument("--first", type=int, default=0, help="number of the first try")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--ground", choices=sorted(GROUNDS), action="append", help="only this one")

@@ -162,7 +162,7 @@ def clock(victim: Victim) -> frozenset[int]:
     from faults.agent.clock import Keeper
 
     while victim.runs and not victim.journal():
-        victim.sleep(0.02)  # whoever it starts while it is bent is followed, and would be bent too
+        victim.sleep(0.02)  # a child started during the skew would be traced and skewed too
     victim.wait(3.0)
     tracer = Keeper()
     try:

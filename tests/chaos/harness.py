@@ -113,7 +113,7 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
     mark = f"chaos-{os.getpid()}-{next(_count)}-"
     out = out.with_name(mark + out.name)
     out.mkdir()
-    before = place.look()
+    before = place.take_snapshot()
     with _small_disk(out, rng) if injury.small_disk else contextlib.nullcontext():
         scenario = place.with_long_faults() if injury.undisturbed else place.scenario
         words = ["run", str(scenario), "--out", str(out)]
@@ -138,7 +138,7 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
             log.seek(0)
             text = log.read()
         if result.code is not None and result.code not in allowed:
-            result.problems.append(f"exit code {result.code}; it said: {text[-600:]!r}")
+            result.problems.append(f"exit code {result.code}; output: {text[-600:]!r}")
         if "Traceback" in text:
             result.problems.append(f"a traceback: {text[-1500:]!r}")
         if injury.heals:

@@ -56,7 +56,7 @@ class TargetNetwork:
         path.write_text(text.replace("within: 2s", "within: 15s"))
         return path
 
-    def look(self) -> Mapping[str, Any]:
+    def take_snapshot(self) -> Mapping[str, Any]:
         """Return the state that must be unchanged afterwards."""
         return self.net.snapshot() if self.net else {}
 
@@ -66,7 +66,9 @@ class TargetNetwork:
         A killed node may have a new process.
         """
         deadline = time.monotonic() + within_s
-        while (found := differences(_settled(before), _settled(self.look()))) and time.monotonic() < deadline:
+        while (
+            found := differences(_settled(before), _settled(self.take_snapshot()))
+        ) and time.monotonic() < deadline:
             time.sleep(0.1)
         return found
 

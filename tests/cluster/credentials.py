@@ -29,7 +29,7 @@ def write(folder: Path) -> None:
     names = ["localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc"]
     known = [f"DNS:{name}" for name in [*names, f"kubernetes.default.svc.{layout.DOMAIN}"]]
     known += [f"IP:{address}" for address in (layout.CONTROL, layout.API_SERVICE, "127.0.0.1")]
-    # The server shows the same certificate to kubelets, as somebody who may do anything there.
+    # The API server presents the same certificate to kubelets, as a client with full permissions.
     as_client = "/O=system:masters/CN=kube-apiserver"
     by = ("-CA", str(folder / "ca.crt"), "-CAkey", str(folder / "ca.key"))
     _openssl(folder, "server", as_client, f"subjectAltName={','.join(known)}", *by)

@@ -53,7 +53,7 @@ def cluster(running_cluster: Cluster) -> Iterator[Cluster]:
 def lone_cluster(running_cluster: Cluster) -> Iterator[Cluster]:
     """A cluster for exclusive use, whose hosts may be powered off or disconnected."""
     if not running_cluster.own:
-        pytest.skip("nodes of somebody else's cluster are left alone")
+        pytest.skip("tests do not modify the nodes of an external cluster")
     with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_EX):
         try:
             yield running_cluster

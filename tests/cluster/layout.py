@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 NUMBER = int(os.environ.get("SEATRIAL_CLUSTER_NUMBER", "0"))
-"""Of several clusters on this machine; all who use the same number share one."""
+"""Selects one of the clusters on this machine; processes with the same number share a cluster."""
 FOLDER = Path(tempfile.gettempdir()) / f"seatrial-kubernetes-{NUMBER}"
 KUBECONFIG = FOLDER / "kubeconfig"
 LOGS = FOLDER / "logs"

@@ -26,12 +26,12 @@ from tests.cluster import build, cgroups, images, layout
 from tests.cluster.layout import Machine
 
 USERS = layout.FOLDER / "users.lock"
-"""Shared by all who use the cluster; the cluster takes it for itself when it ends."""
+"""Every user of the cluster holds a shared lock; the cluster locks it exclusively to shut down."""
 ROOM = layout.FOLDER / "room.lock"
 """Held as long as the cluster's first process lives."""
 START = layout.FOLDER / "start.lock"
 CALM = layout.FOLDER / "calm.lock"
-"""Shared by tests that need all nodes as they are; who takes power or cables away has it alone."""
+"""Tests that need all nodes intact share this lock; tests that cut power or links hold it exclusively."""
 KEPT = layout.FOLDER / "kept"
 VERSION = layout.FOLDER / "version"
 """Of the image that the nodes have."""
@@ -68,7 +68,7 @@ def used() -> Iterator[None]:
     """The cluster runs and is ready as long as this lasts. Raises ClusterError."""
     layout.FOLDER.mkdir(mode=0o700, exist_ok=True)
     if layout.FOLDER.stat().st_uid != os.geteuid():
-        raise ClusterError(f"{layout.FOLDER} belongs to somebody else")
+        raise ClusterError(f"{layout.FOLDER} belongs to another user")
     with locked(USERS, fcntl.LOCK_SH):
         with locked(START, fcntl.LOCK_EX):
             # Without a kubeconfig it is beginning or ending: wait to see which.

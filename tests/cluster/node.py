@@ -33,7 +33,7 @@ def main() -> None:
     machine = layout.MACHINES[int(sys.argv[1]) - 1]
     # Until another /proc is mounted, it counts as the machine does on which all this runs.
     (layout.PIDS / machine.name).write_text(os.readlink("/proc/self"))
-    cgroups.remove(machine.group)  # left by a loss of power; a kubelet takes long to look through them
+    cgroups.remove(machine.group)  # stale after a power loss; a kubelet is slow to scan these cgroups
     cgroups.make(machine.group)
     cgroups.favour(layout.GROUP)
     socket.sethostname(machine.name)

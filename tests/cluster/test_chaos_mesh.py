@@ -139,7 +139,7 @@ class Meshed:
 @pytest.fixture
 def meshed(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Meshed]:
     if not cluster.own:
-        pytest.skip("what somebody else's cluster knows is left alone")
+        pytest.skip("tests do not modify the CRDs of an external cluster")
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
     lock = lifecycle.locked(layout.FOLDER / "chaos-mesh.lock", fcntl.LOCK_EX)
     with lock, cluster.namespace("meshed", {ALLOW: "true"}) as namespace:

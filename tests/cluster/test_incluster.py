@@ -42,7 +42,7 @@ SEATRIAL = [sys.executable, "-m", "runner.cli.main"]
 def runner_image(running_cluster: Cluster) -> None:
     """The nodes have Seatrial's own image."""
     if not running_cluster.own:
-        pytest.skip("somebody else's cluster gets no image from us")
+        pytest.skip("tests do not load images into an external cluster")
     with lifecycle.image_for_running_nodes() as file:
         write_image(file, image.NAME, fill=image.write_layer)
 

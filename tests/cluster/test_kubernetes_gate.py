@@ -111,7 +111,7 @@ def test_leftover_faults_of_a_killed_run_are_reported_and_healed(cluster: Cluste
         while not [e for e in test_scenarios.events(tmp_path / "runs", "model") if e["state"]]:
             assert dead.poll() is None, dead.communicate()[1]
             time.sleep(0.2)
-        time.sleep(2)  # the partition is in force
+        time.sleep(2)  # the partition is active
         dead.kill()
         dead.communicate()
         (run,) = (tmp_path / "runs").iterdir()

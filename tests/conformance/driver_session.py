@@ -14,7 +14,7 @@ from runner.networks.base import Driver
 from tests.conformance.bench import Bench
 
 AHEAD_S = 0.3
-"""How far ahead changes are sent; what must hold of them is told by the moments that the agents report."""
+"""Lead time for sending changes. Assertions use the timestamps that the agents report."""
 
 
 class Session:

@@ -277,7 +277,7 @@ class FakeAgent:
             (a, b) for i, j in cuts["cut"] for a in blocks[i] for b in blocks[j] if a != b and b in self.nodes
         }
         foreign = {a for a, _ in dropped} - set(self.nodes)
-        assert foreign <= set(self.peers), f"{self.host} was never told where {foreign} are"
+        assert foreign <= set(self.peers), f"{self.host} never received {foreign} as peers"
         status = {n: s["is"] for n, s in state.get("status", {}).items()}
         clocks = state.get("clocks", {})
         assert set(status) | set(clocks) <= set(self.nodes), "another host's nodes"
@@ -289,9 +289,9 @@ class FakeAgent:
                 self.world.clock_errors.pop(node, None)
             self.world.status |= status
             self.world.clock_errors |= {n: c["offset_s"] for n, c in clocks.items()}
-        self._tell(before, status)
+        self._emit_status_changes(before, status)
 
-    def _tell(self, before: Mapping[str, str], status: Mapping[str, str]) -> None:
+    def _emit_status_changes(self, before: Mapping[str, str], status: Mapping[str, str]) -> None:
         words = {("paused", True): "paused", ("down", True): "down", ("paused", False): "resumed"}
         for node in self.nodes:
             old, new = before.get(node), status.get(node)

@@ -144,7 +144,7 @@ class KubernetesBench(Pipes):
     def __init__(self, pods: Pods | None = None) -> None:
         super().__init__()
         if os.geteuid():
-            pytest.skip("needs root, to look into pods from outside")
+            pytest.skip("inspecting pods from outside requires root")
         self.pods = pods or _made()
         self._calm = lifecycle.locked(lifecycle.CALM, fcntl.LOCK_SH) if self.pods.own else nullcontext()
         self._calm.__enter__()

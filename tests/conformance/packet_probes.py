@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from tests.external_network import inside
 
 PORT = 5
-"""Where nobody listens."""
+"""A port with no listener."""
 TIMEOUT_S = 0.4
 
 
@@ -38,7 +38,7 @@ def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
             sock = stack.enter_context(inside(spot.namespace, lambda: socket.socket(type=socket.SOCK_DGRAM)))
             sock.bind((spot.address, PORT))
             socks[sock] = name
-        for _ in range(2):  # the first may be lost to nobody knowing the neighbour
+        for _ in range(2):  # the first packet may be lost during neighbour resolution
             for sock, name in socks.items():
                 for other, spot in spots.items():
                     if other != name:

@@ -56,7 +56,7 @@ class SshBench(AttachBench):
 
 
 class Greeted(SshBench):
-    """Whoever logs in is greeted, on a line that does not end."""
+    """Every login prints a banner without a trailing newline."""
 
     server = """ForceCommand printf 'Welcome.\\nAll is logged. '; eval "$SSH_ORIGINAL_COMMAND"\n"""
 
@@ -68,7 +68,7 @@ class Strict(SshBench):
 
 
 class Csh(SshBench):
-    """Everybody's shell is the C shell."""
+    """Every user's login shell is the C shell."""
 
     shell = shutil.which("csh") or shutil.which("tcsh") or ""
 

@@ -12,7 +12,7 @@ from tests.conformance.packet_probes import TIMEOUT_S, Spot
 from tests.external_network import inside
 
 PORTS = {"p2p": 7100, "api": 7101}
-"""What nodes declare beside the ports of their own programs; nobody but ``Streams`` listens there."""
+"""Ports that nodes declare in addition to those of their programs; only ``Streams`` listens on them."""
 Pair = tuple[str, str]
 
 
@@ -23,7 +23,7 @@ class Streams:
         self._spots, self._port = spots, port
         self._pairs = [(a, b) for a in spots for b in spots if a != b]
         self._kept: dict[Pair, dict[str, socket.socket]] = {}
-        """By (who made it, to whom) the ends of both."""
+        """Both sockets of each connection, keyed by (client, server)."""
         with ExitStack() as stack:
             listening = {name: stack.enter_context(self._listen(name)) for name in spots}
             for a, b in self._pairs:

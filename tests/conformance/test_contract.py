@@ -18,11 +18,11 @@ def cut(session, sources, targets):
     return session.healthy.with_cut(sources, targets)
 
 
-def everybody(bench):
+def ordered_pairs(bench):
     return {(a, b) for a in bench.names for b in bench.names if a != b}
 
 
-# --- who there is
+# --- node discovery
 
 
 def test_nodes_are_listed_before_the_driver_is_opened(bench):
@@ -61,33 +61,33 @@ def test_every_node_has_processes(session, bench):
 
 
 def test_cut_blocks_exactly_the_specified_links(session, bench):
-    assert bench.reach() == everybody(bench)
+    assert bench.reach() == ordered_pairs(bench)
     a, b, *others = bench.names
     session.change(cut(session, [a], [b, others[-1]]))
-    assert bench.reach() == everybody(bench) - {(a, b), (a, others[-1])}
+    assert bench.reach() == ordered_pairs(bench) - {(a, b), (a, others[-1])}
 
 
 def test_partition_blocks_both_directions_until_healed(session, bench):
     left, right = bench.names[:2], bench.names[2:]
     session.change(cut(session, left, right).with_cut(right, left))
     between = {(a, b) for a in left for b in right} | {(b, a) for a in left for b in right}
-    assert bench.reach() == everybody(bench) - between
+    assert bench.reach() == ordered_pairs(bench) - between
     session.change(session.healthy)
-    assert bench.reach() == everybody(bench)
+    assert bench.reach() == ordered_pairs(bench)
 
 
 def test_new_fault_state_replaces_the_previous_one(session, bench):
     a, b, c, *_ = bench.names
     session.change(cut(session, [a], [b]))
     session.change(cut(session, [b], [c]))
-    assert bench.reach() == everybody(bench) - {(b, c)}
+    assert bench.reach() == ordered_pairs(bench) - {(b, c)}
 
 
 def test_new_change_replaces_a_pending_one(session, bench):
     a, b, *_ = bench.names
     session.send(cut(session, [a], [b]), time.monotonic() + 30)
     session.change(session.healthy)
-    assert bench.reach() == everybody(bench)
+    assert bench.reach() == ordered_pairs(bench)
 
 
 @pytest.mark.can("ports")
@@ -96,7 +96,7 @@ def test_port_cut_blocks_only_the_selected_ports(bench, sessions):
     session = sessions(lease_s=30)
     a, b, *_ = bench.names
     left, right = bench.names[:2], bench.names[2:]
-    all_pairs, gossip = everybody(bench), PortCut.of(["p2p"])
+    all_pairs, gossip = ordered_pairs(bench), PortCut.of(["p2p"])
     with bench.streams("p2p") as p2p, bench.streams("api") as api:
         assert p2p.heard() == api.heard() == all_pairs
         session.change(session.healthy.with_links([a], [b], gossip))
@@ -120,7 +120,7 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
     session.driver.link.request("observe", eye=True, every=0.5, sockets=True, udp={})
     while session.event("sample").get("udp") != {name: [] for name in bench.names}:
         pass
-    assert bench.reach() == everybody(bench) - {(a, b)}
+    assert bench.reach() == ordered_pairs(bench) - {(a, b)}
 
     def observed():
         reports = (event.get("udp", {}) for event in session.events)
@@ -132,7 +132,9 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
             for x in senders
         }
 
-    session.until(lambda: observed() == everybody(bench) - {(a, b)}, "exactly the open pairs are reported")
+    session.until(
+        lambda: observed() == ordered_pairs(bench) - {(a, b)}, "exactly the open pairs are reported"
+    )
 
 
 # --- processes and clocks
@@ -228,7 +230,7 @@ def test_faults_heal_automatically_when_the_lease_expires(bench, sessions):
     renewed = time.monotonic()
     session.event("lease", within_s=10)
     assert time.monotonic() - renewed > 0.5, "the lease was over before its time"
-    session.until(lambda: bench.reach() == everybody(bench), "all is healed")
+    session.until(lambda: bench.reach() == ordered_pairs(bench), "all is healed")
     session.until(lambda: bench.footprint() == before, "nothing is left")
 
 
@@ -239,7 +241,7 @@ def test_renewing_the_lease_keeps_faults_active(bench, sessions):
     until = time.monotonic() + 3.5
     while time.monotonic() < until:
         session.pump()
-    assert bench.reach() == everybody(bench) - {(a, b)}
+    assert bench.reach() == ordered_pairs(bench) - {(a, b)}
     assert not [e for e in session.events if e["event"] == "lease"]
 
 
@@ -254,17 +256,17 @@ def test_agent_disconnect_shorter_than_the_lease_does_not_disturb_faults(bench, 
     bench.cut()
     session.event("link", back=None)
     time.sleep(1.5)
-    assert bench.reach() == everybody(bench) - {(b, c)}, "the agent keeps the moment by itself"
+    assert bench.reach() == ordered_pairs(bench) - {(b, c)}, "the agent keeps the moment by itself"
     bench.hinder(False)
     hosts = len(session.driver.link.clocks())
     for _ in range(hosts):
         session.until(lambda: any(e["event"] == "link" for e in session.events), "the pipe is back")
         assert session.event("link")["back"] is not None or hosts > 1
-    session.event("began", key="c2")  # told after all
+    session.event("began", key="c2")  # the event is still delivered
     session.silent = False
     session.until(lambda: not session.driver.link.awaited, "all can be asked again")
     session.change(session.healthy)
-    assert bench.reach() == everybody(bench)
+    assert bench.reach() == ordered_pairs(bench)
 
 
 @pytest.mark.can("daemon")
@@ -288,8 +290,8 @@ def test_second_run_is_refused_with_the_name_of_the_lock_holder(bench, sessions)
     session.change(cut(session, [a], [b]))
     with pytest.raises(Held, match="first-run"):
         sessions(run="second-run")
-    assert bench.reach() == everybody(bench) - {(a, b)}, "the refused run changed something"
+    assert bench.reach() == ordered_pairs(bench) - {(a, b)}, "the refused run changed something"
     session.close()
     again = sessions(run="third-run")
     again.change(cut(again, [b], [a]))
-    assert bench.reach() == everybody(bench) - {(b, a)}
+    assert bench.reach() == ordered_pairs(bench) - {(b, a)}

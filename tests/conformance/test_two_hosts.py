@@ -52,7 +52,7 @@ def monitor_pid(daemon):
             stat = Path(f"/proc/{pid}/stat").read_text()
             if "(seatrial-eye)" in stat and int(stat.rpartition(")")[2].split()[1]) == daemon:
                 return int(pid)
-    raise AssertionError(f"process {daemon} has no eye")
+    raise AssertionError(f"process {daemon} has no monitor process")
 
 
 def test_stalled_monitor_on_one_host_is_not_mistaken_for_a_cut(session):
@@ -105,7 +105,7 @@ def test_node_that_moves_to_another_host_stays_partitioned(sessions, bench):
     network.addresses["n3"] = [network.addresses["n3"][0] + "0"]
     try:
         network.replace_namespace("n3")
-        assert bench.reach() != apart, "nobody knows of it yet"
+        assert bench.reach() != apart, "the new namespace has not been discovered yet"
         described = {"name": "n3", "find": {"netns": network.netns["n3"]}, "ports": {}}
         place = link.move("n3", EAST, described)
         assert (link.host_of("n3"), place["addresses"]) == (EAST, network.addresses["n3"])

@@ -13,7 +13,7 @@ from runner.networks.docker.engine import DockerEngine
 from tests.dockerd import IMAGE, engine
 
 UIDS = ["python3", "-c", "print(open('/proc/self/uid_map').read())"]
-"""Tells which users of the machine those of a container are."""
+"""Prints the mapping from container UIDs to host UIDs."""
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 

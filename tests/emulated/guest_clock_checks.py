@@ -40,7 +40,7 @@ NEW_NETWORK = 0x40000000
 PYTHON = sys.executable
 libc = ctypes.CDLL(None)
 traced_node.STOP_TIMEOUT_S = ptrace_stops.STOP_TIMEOUT_S = (
-    30.0  # an emulated processor is many times slower, and shared
+    30.0  # an emulated CPU is many times slower, and shared
 )
 
 
@@ -54,7 +54,7 @@ class Node:
         self.pid = self.process.pid
         self.inode = os.stat(f"/proc/{self.pid}/ns/net").st_ino
 
-    def say(self, text: str) -> None:
+    def send_input(self, text: str) -> None:
         """Write to its input."""
         assert self.process.stdin
         self.process.stdin.write(text.encode())
@@ -67,7 +67,7 @@ class Node:
 
     def ask(self, text: str = "t") -> list[int]:
         """Send a command and return the numbers in the response."""
-        self.say(text)
+        self.send_input(text)
         return [int(word) for word in self.line().split()]
 
     def finish(self) -> list[int]:
@@ -258,15 +258,15 @@ def following() -> dict[str, Any]:
         seen: list[tuple[int, list[int]]] = []
         k.set("a", n.inode, {"offset_ns": HOUR})
         seen.append((HOUR, n.ask("f")))
-        n.say("e")
+        n.send_input("e")
         seen.append((HOUR, n.ask()))
         k.set("a", n.inode, {"offset_ns": 2 * HOUR})
         seen += [(2 * HOUR, n.ask()), (2 * HOUR, n.ask("f"))]
-        n.say("e")
+        n.send_input("e")
         seen.append((2 * HOUR, n.ask("f")))
         restored = k.set("a", n.inode, None)["restored"]
         seen.append((0, n.ask("f")))
-        n.say("e")
+        n.send_input("e")
         seen.append((0, n.ask()))
         return {"seen": seen, "restored": restored}
 
@@ -420,7 +420,7 @@ while True:
 
 
 def abandoned() -> dict[str, Any]:
-    """Keepers are killed in the act, while threads hammer and signals fall."""
+    """Kill clock tracers mid-operation, while threads read the clock in a loop and signals arrive."""
     chance = random.Random(7)
     with running_tracer() as k, node(*program("hammer", "2", "1", "60", "50000")) as n:
         n.line()

@@ -89,7 +89,7 @@ def test_host_reboot_ends_the_trial_and_leaves_nothing_to_heal(
     )  # which may take long
     assert any(text in reason for reason in ended.verdict["reasons"] for text in messages), ended
     proved = [fault["effective"] for fault in ended.verdict["faults"]]
-    # Where it ends in good order the agent is told to heal, and may still say so.
+    # In a clean shutdown the agent is signalled to heal, and may still report the heal.
     assert all(proved) if how == "reset" else False not in proved, ended
     assert {fault["name"] for fault in ended.verdict["faults"] if fault["healed"] is not True} == FAULTS
     host.wait()

@@ -32,7 +32,7 @@ SAMPLES = (
     PortCut.of([26657, "p2p"]),
     SyscallRules(frozenset({SyscallRule("kill", nth=2)})),
 )
-"""One of each kind, with all that it can say of itself."""
+"""One condition of each kind, with every field set."""
 
 FOLDERS = {"port_cuts": "cuts"}
 """Where it is not called as the kind: one transaction cuts links and ports."""

@@ -43,7 +43,7 @@ def tried(target: str, data: bytes) -> str:
     """Return the outcome of one input. A hang also raises an exception."""
 
     def hangs(*_: Any) -> None:
-        raise Broken(f"it was not done within {LONGEST_S} s of the processor, or {LONGEST_WAIT_S} s in all")
+        raise Broken(f"timed out after {LONGEST_S} s of CPU time or {LONGEST_WAIT_S} s of wall time")
 
     signal.signal(signal.SIGALRM, hangs)
     signal.signal(signal.SIGVTALRM, hangs)

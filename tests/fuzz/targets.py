@@ -25,8 +25,8 @@ from runner.scenario import load
 
 MOST_NODES = 200
 """Larger networks are checked but not planned here: they are valid, and take their time."""
-MAX_MESSAGE_CHARS = 2_000
-"""Problems of one file: more would be of no use to anybody."""
+MAX_PROBLEMS = 2_000
+"""Maximum number of problems reported for one file: more would not be useful."""
 
 
 class Broken(AssertionError):
@@ -39,7 +39,7 @@ def scenario(data: bytes) -> str:
     if loaded.scenario is None:
         if not loaded.problems:
             raise Broken("neither a scenario nor a problem")
-        if len(loaded.problems) > MAX_MESSAGE_CHARS:
+        if len(loaded.problems) > MAX_PROBLEMS:
             raise Broken(f"{len(loaded.problems)} problems for one file")
         for problem in loaded.problems:
             if problem.file == "hostile.yaml" and (problem.line < 1 or problem.column < 1):

@@ -66,7 +66,7 @@ def test_the_same_seed_gives_the_same_input():
 
 
 def test_fuzzer_detects_a_violated_invariant(monkeypatch):
-    monkeypatch.setattr(targets, "MAX_MESSAGE_CHARS", 0)
+    monkeypatch.setattr(targets, "MAX_PROBLEMS", 0)
     with pytest.raises(targets.Broken):
         targets.scenario(b"a: 1\nb: 2\n")
 

@@ -30,7 +30,7 @@ WAITS_S = 10.0
 SKEW_S = 1800.0
 """Clocks that a fault moves by an hour stand in the logs as well."""
 LEFT_S = 40.0
-"""No fault with the time to recover from it is longer: who had no block for so long was left behind."""
+"""Upper bound on a fault plus its recovery: a node without a block for this long has fallen behind."""
 
 
 def times(lines: list[str]) -> Iterator[datetime]:

@@ -51,7 +51,7 @@ class Trial:
     def __init__(self, process: subprocess.Popen[str], out: Path) -> None:
         self.process, self._out = process, out
         self.known_agent = 0
-        """The agent's pid as last told by ``status``."""
+        """The agent's pid as last reported by ``status``."""
 
     @property
     def directory(self) -> Path:
@@ -233,7 +233,7 @@ def host_state() -> tuple[str, ...]:
 
 
 def wait_for(condition: Callable[[], list], within_s: float, what: str) -> list:
-    """Look until there is something."""
+    """Poll until the condition returns a non-empty list."""
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline:
         found = condition()

@@ -105,7 +105,7 @@ def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     begun = [did[name]["in_force_s"] - did[name]["starts_s"] for name in ("split", "nap")]
     assert max(begun) < 0.1, "the toolkit does one after the other, and both begin at their moments"
     reached = [e["reach"]["cut"] for e in live.events("sample") if e.get("reach")]
-    assert any(reached), "the eye saw the cut"
+    assert any(reached), "the monitor observed the partition"
     assert not reached[-1], "and that it is gone"
     [extension] = [e for e in journal["experiment"]["extensions"] if e["name"] == "seatrial"]
     assert (extension["verdict"], extension["run"]) == ("held", str(live.directory))

@@ -134,7 +134,7 @@ def test_partition_kill_and_pause_are_verified_on_an_etcd_cluster(trial, scenari
     assert ended.code == 0, str(ended)
     assert all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
     edges = [e for s in live.events("sample") for e in s.get("graph", {}).get("sockets", [])]
-    assert len({tuple(e) for e in edges}) == 10, "everybody was seen connected to everybody"
+    assert len({tuple(e) for e in edges}) == 10, "a full mesh was observed"
 
 
 @pytest.mark.thirdparty

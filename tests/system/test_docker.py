@@ -46,7 +46,7 @@ class Chain:
         """Return the reachable pairs."""
         return reach(self.engine.spots({n: self.container(n) for n in self.names}))
 
-    def everybody(self) -> set[tuple[str, str]]:
+    def all_pairs(self) -> set[tuple[str, str]]:
         return {(a, b) for a in self.names for b in self.names if a != b}
 
     def kernel(self):
@@ -129,7 +129,7 @@ def test_container_replaced_during_a_partition_is_partitioned_again(chain, file,
     assert moved["leaked_s"] < 2
     ended = live.end()
     assert ended.code == 0, ended
-    assert chain.reach() == chain.everybody()
+    assert chain.reach() == chain.all_pairs()
 
 
 def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(chain, file, trial):
@@ -142,7 +142,7 @@ def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(chain, file, tri
     assert len(chain.reach()) < 20
     live.process.send_signal(signal.SIGKILL)
     chain.as_before(before, within_s=30)
-    assert chain.reach() == chain.everybody()
+    assert chain.reach() == chain.all_pairs()
 
 
 def test_containerised_agent_heals_and_exits_after_the_runner_is_killed(chain, network, file, trial):
@@ -157,7 +157,7 @@ def test_containerised_agent_heals_and_exits_after_the_runner_is_killed(chain, n
     assert len(chain.reach()) == 8
     live.process.send_signal(signal.SIGKILL)
     chain.as_before(before, within_s=30)
-    assert chain.reach() == chain.everybody()
+    assert chain.reach() == chain.all_pairs()
     wait_for(lambda: [1] if not helpers() else [], 60, "the end of the agent's container")
 
 
@@ -172,7 +172,7 @@ def test_killed_container_is_kept_down_and_restarted_despite_its_restart_policy(
     )
     assert ended.verdict["expectations"][0]["verdict"] == "held", ended
     assert ended.verdict["faults"][0]["healed"] is True, ended
-    assert chain.reach() == chain.everybody()
+    assert chain.reach() == chain.all_pairs()
 
 
 # --- what a user gets wrong

@@ -86,7 +86,7 @@ def put_back_the_clock(pid: int) -> None:
     start, _ = where(pid)
     with open(f"/proc/{pid}/mem", "r+b", buffering=0) as node_memory:
         node_memory.seek(start)
-        assert node_memory.read(length) != true, "its clock was not bent"
+        assert node_memory.read(length) != true, "the node's clock was not skewed"
         node_memory.seek(start)
         node_memory.write(true)
 

@@ -28,7 +28,7 @@ expect:
   - {always: [{no_conflict: finalized}]}
 """
 FIRST_SECONDS = 2.5
-"""Time enough for a run to heal, take its last look and end."""
+"""Enough time for a run to heal, take its final sample and exit."""
 
 
 def in_force(live: Trial) -> Footprint:
@@ -101,7 +101,7 @@ def ended_well(live: Trial, footprint: Footprint, sent: float, *, started: bool)
     took = time.monotonic() - sent
     footprint.assert_gone(1.0)
     assert ended.code == 4, str(ended)
-    assert took < FIRST_SECONDS * 2, "somebody waits for it"
+    assert took < FIRST_SECONDS * 2, "an interrupted run must exit promptly"
     assert "Traceback" not in ended.err
     verdict = json.loads((live.directory / "verdict.json").read_text())
     assert verdict["verdict"] == "inconclusive"

@@ -49,7 +49,7 @@ network:
   - {{group: new, names: w, count: 1, run: [sleep, 1000], waits: true}}
 """
 CHAIN = "network: {driver: local, nodes: {count: 4, use: devnet, layer: 500ms, versions: {v2: {}}}}\n"
-"""A network that talks: connections can be reset, and nodes say their version."""
+"""A network with traffic: connections can be reset, and nodes report their version."""
 CHAINED = {"split": "partition: halves", "up": "upgrade: {of: n4, to: v2}"}
 FOUND = {
     "oneway": "cut: {from: n1, to: n2}",

@@ -118,10 +118,10 @@ def test_all_observer_types_work_and_no_secret_reaches_the_run_output(
     done = live.end()
     assert done.code == 0, done
     steps = live.events("step")
-    assert [s["targets"] for s in steps] == [["n2"]], "whom a fact names"
+    assert [s["targets"] for s in steps] == [["n2"]], "the target is the node that the fact names"
     first = next(e for e in live.events("sample") if "key" in e["nodes"].get("n1", {}).get("facts", {}))
-    said = first["nodes"]["n1"]["facts"]
-    assert (said["path"], said["key"], said["token"]) == ("/of/n1", "***", "Bearer ***")
+    reported = first["nodes"]["n1"]["facts"]
+    assert (reported["path"], reported["key"], reported["token"]) == ("/of/n1", "***", "Bearer ***")
     logins = [(live.directory / "data" / n / "cookie").read_text() for n in ("n1", "n2", "n3")]
     kept = [p for p in live.directory.rglob("*") if p.is_file() and "data" not in p.parts]
     text = json.dumps([p.read_text(errors="replace") for p in kept]) + done.out + done.err

@@ -24,8 +24,8 @@ def scheduled_times(events: list[dict]) -> list[float]:
 
 def test_every_change_is_requested_at_its_planned_time(trial, scenario):
     steps = "".join(
-        f"  - {{at: {100 + 100 * i}ms, for: {250 + 30 * i}ms, {kind}: {who}, name: f{i}}}\n"
-        for i, (kind, who) in enumerate(
+        f"  - {{at: {100 + 100 * i}ms, for: {250 + 30 * i}ms, {kind}: {selector}, name: f{i}}}\n"
+        for i, (kind, selector) in enumerate(
             itertools.islice(itertools.cycle([("pause", "n1"), ("kill", "n2"), ("isolate", "n3")]), 24)
         )
         if i % 3 != 1 or i < 3

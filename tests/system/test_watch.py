@@ -28,7 +28,7 @@ def until(stream, words):
         seen.append(line)
         if words in line:
             return
-    raise AssertionError(f"'{words}' was never said: {''.join(seen)}")
+    raise AssertionError(f"'{words}' was never printed: {''.join(seen)}")
 
 
 def rules(network):

@@ -38,7 +38,7 @@ MODULES = Path("/usr/lib/uml/modules")
 WANTED = ("veth", "bridge", "sch_netem", "sch_htb", "nf_tables")
 _FINIT_MODULE = 313
 _TRIES = 4
-BENT = 236 / 242
+CORRUPTED_FRACTION = 236 / 242
 """Of the bytes of a packet those where a turned bit is noticed: all but the sender's Ethernet address."""
 _CALM_S = 0.0015
 
@@ -85,14 +85,14 @@ def run(space: int, *argv: str) -> str:
 
 
 class Net:
-    """Nodes a and b on a bridge; it is the ground of a lab for the holder."""
+    """Nodes a and b on a bridge, which stand in for a lab network for the holder."""
 
     central = True
     family = nft.NFPROTO_BRIDGE
 
     def __init__(self) -> None:
         self.switch = namespace()
-        # Somebody lives there, as in a network that others started: by that it is found when undoing.
+        # Keep a process in the namespace, as in an existing network: undo finds the namespace through it.
         subprocess.Popen(["sleep", "1000"], preexec_fn=lambda: setns(self.switch))
         self.spaces = {name: namespace() for name in ADDRESSES}
         run(
@@ -304,11 +304,11 @@ class Checks:
         problems = self.hold(("a", "b", {"delay_s": 0.04}), ("b", "a", {"rate_bit_s": 1e6}))
         during = self.net.snapshot()
         records = list(self.notes.open.values())
-        said = [undo_shape(r) for r in records + records]
+        undo_results = [undo_shape(r) for r in records + records]
         return {
             "problems": problems,
             "records": records,
-            "said": said,
+            "said": undo_results,
             "before": before,
             "differs": before != during,
             "after": self.net.snapshot(),
@@ -321,7 +321,7 @@ def likely(condition: dict[str, float], seen: dict[str, Any]) -> bool:
     found = {**seen, "bent": seen["corrupted"] + seen["lost"]}
     expected = {shares[name]: chance for name, chance in condition.items() if name in shares}
     if "bent" in expected:
-        expected["bent"] *= BENT
+        expected["bent"] *= CORRUPTED_FRACTION
     return all(
         abs(found[name] - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / seen["sent"])
         for name, chance in expected.items()

@@ -207,7 +207,7 @@ def test_signed_and_unsigned_return_addresses_into_injected_code_are_detected() 
     assert returns(inside)
     assert returns(signed)
     assert returns(elsewhere, 5, signed)
-    assert returns(None)  # nobody could look
+    assert returns(None)  # the link register could not be read
     assert not returns(elsewhere, 5, elsewhere)
 
 

@@ -99,7 +99,7 @@ def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(
         done = clock_tracer.set("a", node.inode, None)
         assert done["problems"] == []
         assert untouched(node.pid)
-        for _ in range(2):  # stopped anew as their tracer goes, and lastingly
+        for _ in range(2):  # the process stops again when its tracer detaches, and stays stopped
             waited(iter(lambda: "State:\tT" in Path(f"/proc/{node.pid}/status").read_text(), None))
             time.sleep(0.01)
         clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
@@ -193,7 +193,7 @@ print("good", os.getuid())
 """
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="becomes nobody, which takes root")
+@pytest.mark.skipif(os.geteuid() != 0, reason="switching to user nobody requires root")
 def test_clock_skew_works_unprivileged_inside_a_user_namespace() -> None:
     root = world_readable_checkout.checkout()
     python = os.path.realpath("/usr/bin/python3")

@@ -186,16 +186,16 @@ def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, clock_tra
     node = run(compiled(folder, "shows"))
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask("f"), Line(HOUR))
-    node.say("e")
+    node.send_input("e")
     assert_all_clocks(node.ask(), Line(HOUR))
     clock_tracer.set("a", node.inode, {"offset_ns": 2 * HOUR})
     assert_all_clocks(node.ask(), Line(2 * HOUR))
     assert_all_clocks(node.ask("f"), Line(2 * HOUR))
-    node.say("e")
+    node.send_input("e")
     assert_all_clocks(node.ask("f"), Line(2 * HOUR))
     assert clock_tracer.set("a", node.inode, None)["restored"]
     assert_all_clocks(node.ask("f"), Line())
-    node.say("e")
+    node.send_input("e")
     assert_all_clocks(node.ask(), Line())
 
 
@@ -204,11 +204,11 @@ def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: K
     node.line()
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     for _ in range(8):
-        node.say("\n")
+        node.send_input("\n")
         for _ in range(5):
             assert abs(int(node.line()) - true_ns() - HOUR) < 5 * SECOND
     assert clock_tracer.set("a", node.inode, None)["restored"]
-    node.say("\n")
+    node.send_input("\n")
     assert abs(int(node.line()) - true_ns()) < 5 * SECOND
 
 
@@ -310,7 +310,7 @@ def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, clock_tracer
         assert os.waitid(os.P_PID, node.pid, os.WSTOPPED) is not None
         time.sleep(0.05)
         assert state(node.pid) in "Tt"
-        node.say("t")
+        node.send_input("t")
         os.kill(node.pid, signal.SIGCONT)
         assert os.waitid(os.P_PID, node.pid, os.WCONTINUED) is not None
         assert_all_clocks([int(w) for w in node.line().split()], Line(HOUR))
@@ -359,7 +359,7 @@ def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(
     assert clock_tracer.measure("b") == []
 
 
-# -- what cannot be done is said
+# -- unsupported cases are reported
 
 
 def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
@@ -429,7 +429,7 @@ def test_tracer_rejects_invalid_requests_and_keeps_running(clock_tracer: Keeper)
     assert clock_tracer.alive()
 
 
-# -- keepers come and go
+# -- tracer start and exit
 
 
 def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: Path, run) -> None:

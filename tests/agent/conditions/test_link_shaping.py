@@ -244,7 +244,7 @@ def test_changing_impairments_neither_drops_nor_reorders_queued_packets(wires: W
     assert len(seen[0].arrived) == 400
     assert seen[0].delays[0] >= 0.1
     assert seen[0].delays[-1] >= 0.3
-    # A packet that was looked at in the very instant passes as it is.
+    # A packet that is classified at the instant of the change passes unshaped.
     assert seen[0].overtaken <= 0.01
 
 
@@ -468,9 +468,9 @@ def test_unknown_nodes_unknown_blocks_and_invalid_loss_are_rejected(wires: Wires
             wires.agent.ask("reconcile", generation=50, changes=[{"at": 0, "state": {"links": links}}])
 
 
-@pytest.mark.parametrize("who", ["nobody"])
-def test_link_delay_works_in_a_rootless_lab(who: str) -> None:
-    with started_as(who) as agent:
+@pytest.mark.parametrize("user", ["nobody"])
+def test_link_delay_works_in_a_rootless_lab(user: str) -> None:
+    with started_as(user) as agent:
         agent.ask("renew", lease=60)
         addresses = agent.ask("create", nodes=[node("n1"), node("n2")])["addresses"]
         agent.ask("start", nodes=["n1", "n2"])

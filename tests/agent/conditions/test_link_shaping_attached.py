@@ -97,7 +97,7 @@ def test_impairments_apply_to_every_ipv4_and_ipv6_address(kind: bool | str) -> N
             assert seen.delays[5] >= 0.04
             assert 0.05 < seen.lost < 0.5
             assert seen.doubled > 0.03  # of IPv6 only copies that both arrived whole
-            # IPv6 has no datagrams without a checksum: what was bent is thrown away.
+            # UDP checksums are mandatory in IPv6, so corrupted datagrams are dropped.
             assert ":" in address or seen.corrupted > 0.1
 
 

@@ -337,7 +337,7 @@ def test_unrelated_nftables_table_is_ignored_and_preserved(
     assert "table ip theirs" in ipv4_network.snapshot()["namespaces"][ipv4_network.netns["n1"]]["nft"]
 
 
-# --- when nobody of ours is there
+# --- when no Seatrial process is running
 
 
 def test_partition_expires_with_the_lease_even_if_the_agent_is_stopped(

@@ -91,12 +91,12 @@ def agrees(network: ExternalNetwork, model: NetworkModel) -> bool:
     return network.reach(timeout_s=0.12) == expected and {n for n in NAMES if stopped(network, n)} == paused
 
 
-def disturb(network: ExternalNetwork, who: Others) -> None:
-    if who.what == "process":
-        network.end(who.node)
-        network.start(who.node, wait=False)
+def disturb(network: ExternalNetwork, disturbance: Others) -> None:
+    if disturbance.what == "process":
+        network.end(disturbance.node)
+        network.start(disturbance.node, wait=False)
     else:
-        network.replace_namespace(who.node, wait=False)
+        network.replace_namespace(disturbance.node, wait=False)
 
 
 def without_identity(snapshot: dict) -> dict:
@@ -134,11 +134,11 @@ def test_kernel_state_matches_the_model_under_random_faults(
             began = agent.change(moment + 1, model.describe())
             assert began["problems"] == []
             assert wait_for(lambda model_now=model: agrees(network, model_now), 2), (moment, model.describe())
-            for who in by_others:
-                if who.moment == moment:
-                    disturb(network, who)
+            for disturbance in by_others:
+                if disturbance.moment == moment:
+                    disturb(network, disturbance)
                     assert wait_for(lambda model_now=model: agrees(network, model_now), 3), (
-                        who,
+                        disturbance,
                         model.describe(),
                     )
         agent.change(MOMENTS + 1, NetworkModel(NAMES).describe())

@@ -35,7 +35,7 @@ def hosts(network: ExternalNetwork) -> Iterator[Pair]:
 
 
 def introduce(network: ExternalNetwork, east: FoundAgent, west: FoundAgent) -> None:
-    """Tell each of the other's nodes."""
+    """Send each agent the addresses of the other agent's nodes."""
     east.ask("peers", peers={n: network.addresses[n] for n in ("n3", "n4")})
     west.ask("peers", peers={n: network.addresses[n] for n in ("n1", "n2")})
 

@@ -30,7 +30,7 @@ def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(
     run_stop_command(loop, node, problems.append)
     node.want.status = RUNNING
     run_restart_command(loop, node, lambda pid, why: seen.append((pid, why)))
-    finish_wait(node, 7)  # by the engine's own policy, before it was told not to
+    finish_wait(node, 7)  # restarted by the engine's restart policy before it was disabled
     assert seen == []
     go.touch()
     while node.command_queue:

@@ -83,7 +83,7 @@ def test_node_restarted_by_its_supervisor_during_a_kill_fault_is_killed_again(
     agent.event("down", node="n1")
     place = agent.event("place", node="n1")
     assert 0 <= place["leaked_s"] < 1.0
-    agent.event("down", node="n1")  # and again, perhaps before that was told
+    agent.event("down", node="n1")  # down again, possibly before the previous event was emitted
     agent.change(2)
     assert wait_for(lambda: network.ask("n2", "n1", 0.3) is not None)
     assert not [e for e in agent.events if e["event"] == "started"]
@@ -208,8 +208,12 @@ def test_node_is_restarted_with_its_original_user_and_groups(
         agent.change(1, [], events=[{"do": "restart", "nodes": ["n1"], "signal": "kill"}])
         again = agent.event("started", node="n1", why="restart")["pid"]
         status = Path(f"/proc/{again}/status").read_text().splitlines()
-        who = {k: v.split() for k, v in (line.split(":", 1) for line in status)}
-        assert (who["Uid"][1], who["Gid"][1], who["Groups"]) == ("65534", "65533", ["65532"])
+        status_fields = {k: v.split() for k, v in (line.split(":", 1) for line in status)}
+        assert (status_fields["Uid"][1], status_fields["Gid"][1], status_fields["Groups"]) == (
+            "65534",
+            "65533",
+            ["65532"],
+        )
         os.kill(again, signal.SIGKILL)
     finally:
         process.kill()

@@ -303,9 +303,9 @@ def test_heal_succeeds_if_the_lock_holder_concurrently_removes_the_state_folder(
     holder = StateFolder(str(tmp_path / "s")).lock({"run": RUN, "owner": "watcher"})
     lock = StateFolder.lock
 
-    def late(folder: StateFolder, who: dict[str, Any]) -> Any:
+    def late(folder: StateFolder, lock_owner: dict[str, Any]) -> Any:
         holder.release()  # it has opened the folder, and not yet the lock
-        return lock(folder, who)
+        return lock(folder, lock_owner)
 
     monkeypatch.setattr(StateFolder, "lock", late)
     monkeypatch.setattr(heal_module, "_LOCK_S", 2.0)

@@ -75,7 +75,7 @@ def test_connections_are_attributed_to_nodes_by_owning_process(agent, tmp_path, 
         shared = network.netns["n1"]
         peers = Peers(tmp_path, (network.netns["n3"], c) if apart else (shared, a), (shared, b))
         try:
-            if apart:  # somebody else has to live with it, or it does not share
+            if apart:  # a namespace counts as shared only if it contains another node
                 agent.attach(network, "n1")
             agent.ask("attach", nodes=peers.nodes)
             until(lambda: edges(agent) == [["p1", "p2"]])

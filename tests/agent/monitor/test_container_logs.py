@@ -51,8 +51,8 @@ def by_docker(text: str, stream: str = "stdout") -> str:
 def test_runtime_log_line_is_parsed_into_stream_text_and_end_flag(
     line: str, entry: tuple[str, str, bool]
 ) -> None:
-    said = container_logs.read(line.encode())
-    assert (said.stream, said.text.decode(), said.ends) == entry
+    parsed = container_logs.read(line.encode())
+    assert (parsed.stream, parsed.text.decode(), parsed.ends) == entry
 
 
 def matched_lines(monitor, count: int) -> list[tuple[str, str]]:

@@ -25,13 +25,13 @@ def serve():
     sock.bind((address(1), 53))
     query_counts: dict[bytes, int] = {}
     while True:
-        data, who = sock.recvfrom(512)
+        data, client = sock.recvfrom(512)
         name = data[12:-4]
         query_counts[name] = query_counts.get(name, 0) + 1
         if b"quiet" in name or (b"slow" in name and query_counts[name] < 3):
             continue
         code = 0 if b"good" in name or b"slow" in name else 3
-        sock.sendto(data[:2] + struct.pack(">HHHHH", 0x8180 | code, 1, 0, 0, 0) + data[12:], who)
+        sock.sendto(data[:2] + struct.pack(">HHHHH", 0x8180 | code, 1, 0, 0, 0) + data[12:], client)
 
 
 @pytest.fixture

@@ -226,7 +226,7 @@ def beats(monitor, seconds):
 def test_delayed_link_within_its_tolerance_is_not_reported_as_cut(lab, monitor):
     detour(lab, 0, 1, lambda rng, n: [(0.4, False)])
     monitor.ask("watch", pairs=[["n0", "n1"]])
-    assert beats(monitor, 0.8)[-1] == (["n0", "n1"], False)  # as long as nobody says that it is slow
+    assert beats(monitor, 0.8)[-1] == (["n0", "n1"], False)  # until the link is declared slow
     assert monitor.ask("sweep")["reach"]["cut"]
     monitor.ask("watch", pairs=[["n0", "n1"]], patience=SLOW)
     assert beats(monitor, 1.2) == [(["n0", "n1"], True)]

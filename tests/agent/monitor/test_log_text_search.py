@@ -28,10 +28,10 @@ def search(path: Path | str, text: str, start: int = 0) -> dict[str, Any]:
 @pytest.mark.parametrize("text", ['"up" <now> é', "up"])
 @pytest.mark.parametrize("by", ["itself", "docker", "go", "cri"])
 def test_text_is_found_in_plain_docker_and_cri_logs(tmp_path: Path, by: str, text: str) -> None:
-    said = f"it is {text} at last"
-    kept = json.dumps({"log": said + "\n", "stream": "stdout"}, ensure_ascii=False, separators=(",", ":"))
+    message = f"it is {text} at last"
+    kept = json.dumps({"log": message + "\n", "stream": "stdout"}, ensure_ascii=False, separators=(",", ":"))
     go = kept.replace("<", "\\u003c").replace(">", "\\u003e")
-    line = {"itself": said, "docker": kept, "go": go, "cri": CRI + said}[by]
+    line = {"itself": message, "docker": kept, "go": go, "cri": CRI + message}[by]
     log = tmp_path / "log"
     log.write_text(f"first\n{line}\nlast\n")
     assert search(log, text)["found"] is True

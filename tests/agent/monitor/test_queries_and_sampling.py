@@ -207,7 +207,7 @@ def test_height_query_is_sent_once_per_requested_height(lab, monitor):
     assert (sample["asked"], sample["answers"]["post"]) == ({"post": 8}, True)
     assert sample["bodies"] == {"post": 'POST {"params": [8, "at 8"]}'}
     assert not [s for s in monitor.listen(0.4) if "asked" in s]
-    monitor.ask("heights", of={"post": 8})  # asked for again: told again, though it is the same
+    monitor.ask("heights", of={"post": 8})  # a repeated query is reported again, even if unchanged
     assert monitor.event("sample", lambda s: "asked" in s)["bodies"] == sample["bodies"]
     monitor.ask("heights", of={"post": "0x8"})
     sample = monitor.event("sample", lambda s: "asked" in s)
@@ -317,7 +317,7 @@ def test_samples_report_changes_since_the_previous_sample(lab, monitor):
     changed = monitor.event("sample", lambda s: s["sockets"])
     assert [e[:2] for e in changed["sockets"]["edges"]] == [["n0", "n1"]]
     new = lab.inside(2, lambda: socket.create_server(("", 4001)))
-    assert monitor.ask("sockets")["listening"]["n2"] == [4001], "who asks is told what is so now"
+    assert monitor.ask("sockets")["listening"]["n2"] == [4001], "a query returns the current state"
     changed = monitor.event("sample", lambda s: s["sockets"])
     assert changed["sockets"]["listening"]["n2"] == [4001]
     new.close()

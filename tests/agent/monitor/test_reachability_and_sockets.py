@@ -123,7 +123,7 @@ def test_monitor_stall_is_not_reported_as_a_cut(lab, monitor):
     flood = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     os.kill(monitor.pid, signal.SIGSTOP)
     for _ in range(2000):
-        flood.sendto(b"x" * 64, (address(1), 9))  # the receiver's buffer is full when the eye goes on
+        flood.sendto(b"x" * 64, (address(1), 9))  # the receive buffer is full when the monitor resumes
     time.sleep(0.6)
     os.kill(monitor.pid, signal.SIGCONT)
     assert not [e for e in monitor.listen(0.8) if e["event"] == "beat"]
@@ -441,7 +441,7 @@ def test_connection_closed_at_only_one_end_is_reported_as_half_open(lab, monitor
 
 
 def test_monitors_own_connections_are_not_edges(lab, monitor):
-    # A program that takes the connection and says nothing: the eye's question stays under way.
+    # The server accepts the connection and never responds, so the monitor's query stays in flight.
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     number = monitor.send(
         "fetch",

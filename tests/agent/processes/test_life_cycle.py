@@ -15,7 +15,7 @@ from tests.builders.agent_lab import host_pid, wait_for
 pytestmark = pytest.mark.lab
 
 HIDING = "(setsid sleep 1001 &) ; (setsid sh -c 'sleep 1002 & sleep 1003' &) ; exec sleep 1000"
-"""Leaves three children behind that belong to other sessions and to nobody's process tree."""
+"""Leaves three orphaned children in other sessions, outside the node's process tree."""
 
 
 def status(**nodes: str) -> dict:
@@ -129,7 +129,7 @@ def test_nodes_do_not_inherit_ignored_signals_from_the_agent() -> None:
         pid = host_pid(agent, running(agent, node("a"))["a"])
         status = dict(line.split(":\t") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
         deaf = int(status["SigIgn"], 16) | int(status["SigBlk"], 16)
-        # The C library keeps two signals to itself, which nobody can set.
+        # The C library reserves two signals, which programs cannot configure.
         assert [s for s in signal.valid_signals() if deaf >> (s - 1) & 1] == []
         agent.change(1, {"status": {"a": {"is": "down", "signal": "quit", "wipe": False}}})
         assert agent.event("exited", node="a")["code"] == -signal.SIGQUIT

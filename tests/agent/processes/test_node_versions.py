@@ -16,14 +16,14 @@ from tests.builders.agent_lab import wait_for
 
 pytestmark = pytest.mark.lab
 
-TELLS = "echo $0 $COLOUR >> {log}; exec sleep 1000"
+LOG_VERSION = "echo $0 $COLOUR >> {log}; exec sleep 1000"
 
 
 def versions(**of: str) -> dict[str, Any]:
     return {"versions": dict(of)}
 
 
-def two(tmp_path: Path, name: str = "a", script: str = TELLS, **more: Any) -> dict[str, Any]:
+def two(tmp_path: Path, name: str = "a", script: str = LOG_VERSION, **more: Any) -> dict[str, Any]:
     """A node of two versions, which append their own name and colour to a log when they are started."""
     script = script.replace("{log}", str(tmp_path / f"{name}.txt"))
     return node(

@@ -50,12 +50,12 @@ class Server:
             while (header := stream.readline().strip()) != b"":
                 if header.lower().startswith(b"content-length:"):
                     length = int(header.split(b":")[1])
-            response = self._say(path.decode(), stream.read(length), conn)
+            response = self._response_for(path.decode(), stream.read(length), conn)
             if response is None:
                 return
             conn.sendall(response)
 
-    def _say(self, path: str, body: bytes, conn: socket.socket) -> bytes | None:
+    def _response_for(self, path: str, body: bytes, conn: socket.socket) -> bytes | None:
         name, _, rest = path[1:].partition("?")[0].partition("/")
         match name:
             case "put":

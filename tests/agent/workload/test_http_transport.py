@@ -261,7 +261,7 @@ def test_workload_follows_a_node_to_its_new_namespace(lab, monitor):
     time.sleep(0.3)
     lab.renew(0)
     monitor.ask("nodes", nodes=lab.described(0))
-    time.sleep(0.1)  # some find nobody who listens there yet
+    time.sleep(0.1)  # some requests are sent before the server listens
     start(lab, monitor, 0)
     time.sleep(0.3)
     monitor.ask("nodes", nodes=[{**lab.described(0)[0], "away": True}])

@@ -29,7 +29,7 @@ def test_acknowledged_write_is_read_immediately_at_another_node(lab, monitor):
     time.sleep(0.6)
     recorded = end(monitor)
     read = [event for event in monitor.events if event["event"] == "read" and "why" not in event]
-    assert {event["node"] for event in read} == {"n1"}, "not where it was written, nor where nobody answers"
+    assert {event["node"] for event in read} == {"n1"}, "reads skip the written node and unresponsive nodes"
     assert all(not event["there"] for event in read)
     missing = {number for event in read for number in numbers(event["missing"]["0"])}
     assert missing

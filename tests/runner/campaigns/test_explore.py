@@ -141,7 +141,7 @@ def test_simulation_detects_known_bugs_and_passes_a_healthy_network(tmp_path, bu
 def test_simulation_ignores_violations_too_brief_to_observe(tmp_path):
     """A node that resyncs its chain from its peers recovers before any sample could show the loss."""
     number = next(i for i, step in enumerate(TEMPLATES) if "kill" in step)
-    one, every = ((GeneratedStep(number, (0, who), 0),) for who in (0, 3))
+    one, every = ((GeneratedStep(number, (0, target_index), 0),) for target_index in (0, 3))
     assert not search(tmp_path, "loses-its-disk")._breaks_simulation(one)
     assert search(tmp_path, "loses-its-disk")._breaks_simulation(every)
 

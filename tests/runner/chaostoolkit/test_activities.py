@@ -80,7 +80,7 @@ def test_action_fails_if_its_process_exits_with_an_error(opened, kind, words, st
     done = opened.run({"name": "x", "type": kind, "provider": provider})
     assert done["status"] == status
     assert done["why"].endswith(why)
-    assert done["output"]["status"] == int(words[1].split()[-1]), "it is told all the same"
+    assert done["output"]["status"] == int(words[1].split()[-1]), "the status is still reported"
 
 
 def test_activity_that_resists_termination_is_killed_with_its_children_on_timeout(opened, tmp_path):

@@ -24,7 +24,7 @@ SCENARIOS = sorted(
     if "\ntimeline:" in (text := p.read_text()) and not any(f" {kind}: {{" in text for kind in TIMELINE_ONLY)
 )
 WHOLE = [p for p in SCENARIOS if "\nparameters:" not in p.read_text()]
-"""Those that an experiment can say whole; of a parameter it has the value alone."""
+"""Scenarios that export without loss; an experiment keeps only the value of a parameter."""
 FOREIGN = """\
 seatrial: 1
 name: both

@@ -99,7 +99,7 @@ def test_doctor_works_unprivileged_with_home_unset():
         details = {f["name"]: f["detail"] for f in report["findings"]}
         assert details["root"] == "no"
         return
-    pytest.skip("no interpreter that nobody may run")
+    pytest.skip("no interpreter is executable by user nobody")
 
 
 def test_forbidden_user_namespaces_are_reported_with_the_fix(call, monkeypatch):

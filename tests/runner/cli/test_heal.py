@@ -70,7 +70,9 @@ def test_heal_names_runs_that_ended_without_a_verdict(call, folder, agent):
     found = json.loads(call("heal", "--json").stdout)
     assert found["unfinished"] == ["runs/dead", "runs/empty"]
     with (folder / "runs/dead/journal.jsonl").open("a"):
-        assert json.loads(call("heal", "--json").stdout)["unfinished"] == ["runs/empty"], "somebody writes it"
+        assert json.loads(call("heal", "--json").stdout)["unfinished"] == ["runs/empty"], (
+            "an open journal is in use"
+        )
 
 
 def test_heal_ends_an_agent_whose_runner_is_gone(call, agent):

@@ -15,7 +15,7 @@ from runner.devnet.config import BadConfig, Config
 from runner.devnet.core import Core
 from runner.devnet.simulation import Simulation
 
-# A bug of one's own looks like this.
+# An example of a user-defined bug.
 MINE = """
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -140,10 +140,10 @@ def finality_stalls(s: Simulation) -> bool:
 
 def states_differ(s: Simulation) -> bool:
     """Compare the ledgers' states at one height, since the simulation stops nodes at different heights."""
-    said: dict[int, set[str]] = {}
+    states_by_height: dict[int, set[str]] = {}
     for one in facts(s):
-        said.setdefault(one["finalized"][0], set()).add(one["state"])
-    return any(len(states) > 1 for states in said.values())
+        states_by_height.setdefault(one["finalized"][0], set()).add(one["state"])
+    return any(len(states) > 1 for states in states_by_height.values())
 
 
 def logged_future(s: Simulation) -> bool:
@@ -296,7 +296,7 @@ def test_all_nodes_finalize_despite_pauses_with_the_finalizes_without_quorum_bug
     s = Simulation(9, bugs=["finalizes-without-quorum"], seed=seed)
     s.delay_s = (0.001, 0.1)
     s.start()
-    # Some do not get the processor while the others see their first block become final.
+    # Some nodes get no CPU time while the others finalize their first block.
     late = rng.sample(s.names, 3)
     s.run(rng.uniform(1.3, 2.6))
     s.pause(*late)

@@ -34,7 +34,7 @@ class Bench:
         self.t = 0.0
         self.sent: list[Frame] = []
         self.log: list[str] = []
-        self.tell(Accepted(1))
+        self.dispatch(Accepted(1))
         self.get(Frame(hello=Hello("v2", self.core.network, "10.0.0.2"), ping=0.0))
         self.tick()
         self.get(Frame(pong=(self.now.mono, self.now.wall)))
@@ -44,7 +44,7 @@ class Bench:
     def now(self) -> Now:
         return Now(CONFIG.genesis + self.t, self.t)
 
-    def tell(self, event) -> None:
+    def dispatch(self, event) -> None:
         for action in self.core.handle(self.now, event):
             if isinstance(action, Store):
                 self.disk.append(action.record)
@@ -54,12 +54,12 @@ class Bench:
                 self.log.append(action.text)
 
     def get(self, frame: Frame) -> None:
-        self.tell(Received(1, frame))
+        self.dispatch(Received(1, frame))
 
     def tick(self, t: float | None = None) -> None:
         self.t = self.t if t is None else t
         self.get(Frame(pong=(self.now.mono, self.now.wall)))
-        self.tell(Tick())
+        self.dispatch(Tick())
 
     def block(self, layer: int, parent: Block | None = None, rank: int = 0) -> Block:
         """Deliver another node's block to the core, in the block's layer."""
@@ -70,11 +70,11 @@ class Bench:
 
     def acks(self, block: Block, bits: int = ALL, blank: int = 0) -> None:
         self.get(Frame(acks=[Ack(block.layer, block.hash, bits, blank)]))
-        self.tell(Tick())
+        self.dispatch(Tick())
 
     def votes(self, target: Block, source: Block, bits: int = ALL) -> None:
         self.get(Frame(votes=[Vote(target.layer, target.hash, source.layer, source.hash, bits)]))
-        self.tell(Tick())
+        self.dispatch(Tick())
 
     @property
     def voted(self) -> list[str]:

@@ -56,6 +56,6 @@ def test_run_is_extended_after_a_host_stall_only_while_an_expectation_fails(
 ):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[expectation]) as run:
         stall = {"from": run.clock.to_monotonic(26.0), "to": run.clock.to_monotonic(31.0)}
-        run.clock.at(31.0, lambda: run.hosts.tell("host_stall", **stall, lost_s=5.0, cause="suspended"))
+        run.clock.at(31.0, lambda: run.hosts.emit("host_stall", **stall, lost_s=5.0, cause="suspended"))
         run.end()
         assert (run.when("heal")[0] > run.when("steady")[0] + 40) is is_extended

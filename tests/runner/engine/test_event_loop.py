@@ -66,8 +66,8 @@ def test_lease_is_renewed_while_an_event_backlog_is_processed(run):
     ("does", "why", "detail"),
     [
         (lambda run: run.live.stop.ask("Ctrl-C"), "interrupt", "Ctrl-C"),
-        (lambda run: run.hosts.tell("lease"), "lease", "the runner did not renew its lease for 8 s"),
-        (lambda run: run.hosts.tell("gone", why="it is no more"), "error", "it is no more"),
+        (lambda run: run.hosts.emit("lease"), "lease", "the runner did not renew its lease for 8 s"),
+        (lambda run: run.hosts.emit("gone", why="it is no more"), "error", "it is no more"),
         (
             lambda run: setattr(run.hosts, "blind", True),
             "abort",
@@ -83,7 +83,7 @@ def test_run_stopped_during_a_fault_reports_the_cause_and_heals(monkeypatch, tmp
         assert ended[0] == why
         assert ended[1].startswith(detail)
         assert run.when("heal")[0] == pytest.approx(12 if why == "abort" else 10, abs=0.7)
-        assert run.hosts.state == {} or why == "error", "who is gone heals by himself"
+        assert run.hosts.state == {} or why == "error", "a disconnected agent heals its own faults"
 
 
 def test_run_times_out_at_its_time_limit(monkeypatch, tmp_path):
@@ -103,7 +103,7 @@ def test_run_aborts_before_any_fault_if_steady_state_is_not_reached(monkeypatch,
 def test_node_exit_before_steady_state_ends_the_run(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
-        run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
+        run.clock.at(1.0, lambda: run.hosts.emit("exited", node="n2", code=1))
         why, detail = run.end()
         assert (why, run.events("end")[0]["cause"]) == ("error", "node_exited")
         assert "n2" in detail

@@ -14,7 +14,7 @@ STEP = {"name": "hub", "at": "3s", "for": "1s", "isolate": {"pick": 1, "by": "de
 
 def observe_star(run, hub_at):
     """Make the samples show a star around ``hub_at(timeline time)``, or no graph if that is None."""
-    tell = run.hosts.tell
+    emit = run.hosts.emit
 
     def with_star(event, **fields):
         if event == "sample":
@@ -22,9 +22,9 @@ def observe_star(run, hub_at):
             fields["sockets"] = hub and {"edges": [e for e in fields["sockets"]["edges"] if hub in e]}
             if hub is None:
                 fields["unread_s"] = 2.0
-        tell(event, **fields)
+        emit(event, **fields)
 
-    run.hosts.tell = with_star
+    run.hosts.emit = with_star
 
 
 def test_each_redraw_selects_targets_from_the_live_graph_and_a_replay_reuses_them(monkeypatch, tmp_path):

@@ -21,12 +21,12 @@ def run(monkeypatch, tmp_path):
 
 
 def awaited(run, at: float) -> None:
-    run.clock.at(at, lambda: run.hosts.tell("awaited", node="n1", why="heal"))
+    run.clock.at(at, lambda: run.hosts.emit("awaited", node="n1", why="heal"))
 
 
 def test_run_is_extended_by_the_delay_of_a_late_restart(run):
     awaited(run, 25.0)
-    run.clock.at(65.0, lambda: run.hosts.tell("started", node="n1", pid=9, why="supervisor"))
+    run.clock.at(65.0, lambda: run.hosts.emit("started", node="n1", pid=9, why="supervisor"))
     assert run.end()[0] == "plan"
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 40, abs=0.1)]
 
@@ -39,7 +39,7 @@ def test_wait_for_a_node_that_never_restarts_is_bounded(run):
 
 def test_run_does_not_wait_for_a_node_that_another_fault_keeps_down(run):
     awaited(run, 25.0)
-    run.clock.at(26.0, lambda: run.hosts.tell("down", node="n1", gone=[], leaked_s=0.0))
+    run.clock.at(26.0, lambda: run.hosts.emit("down", node="n1", gone=[], leaked_s=0.0))
     assert run.end()[0] == "plan"
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S, abs=0.1)]
 

@@ -50,7 +50,7 @@ def test_a_lost_heartbeat_ends_the_quiet_period(monkeypatch, tmp_path):
     timeline = [{"at": "30s", "for": "5s", "partition": "halves"}]
     with simulated_run(monkeypatch, tmp_path, timeline=timeline) as run:
         lost = {"pair": ["n1", "n2"], "through": False, "since": run.clock.to_monotonic(15.0)}
-        run.clock.at(15.0, lambda: run.hosts.tell("beat", **lost))
+        run.clock.at(15.0, lambda: run.hosts.emit("beat", **lost))
         run.end()
         assert slow_periods(run) == approximately((10, 15))
 

@@ -86,7 +86,7 @@ def test_silence_of_a_killed_trial_stays_in_place_without_renewal(alerts):
     target = silencing(alerts, "testnet=lost", recover="0s")
     target.send([{**one, "of": "a"} for one in BEGINS])
     again_s = target.send([{"event": "exit", "of": "a", "code": -9, "wall": BEGINS[0]["wall"]}])
-    assert again_s is None  # nobody renews it
+    assert again_s is None  # the silence is not renewed
     (found,) = alerts.silences()
     assert seconds(found) > 30
     alerts.ask("DELETE", f"/silence/{found['id']}")

@@ -28,7 +28,7 @@ def test_hanging_target_blocks_neither_the_producer_nor_other_targets():
     hangs = threading.Event()
     stuck, well = Target(lambda events: hangs.wait()), Target()
     slow, quick = Delivery("stuck", lambda: stuck, room=10), Delivery("well", lambda: well)
-    for event in numbered(1000):  # would never end if anybody waited
+    for event in numbered(1000):  # would hang if put() blocked
         slow.put(event)
         quick.put(event)
     assert finish_all([quick], 30) == []

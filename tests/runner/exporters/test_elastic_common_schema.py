@@ -78,7 +78,7 @@ class Server(ThreadingHTTPServer):
         self.there, self.templates, self.asked, self.answers = {}, {}, [], []
         self.busy_once, self.wrong = set(), set()
         self.other_template = False
-        self.forgetful = False  # does what is asked, and says once that it did not
+        self.forgetful = False  # applies the request, but reports a failure once
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     @property
@@ -93,8 +93,8 @@ class Handler(BaseHTTPRequestHandler):
     def body(self):
         return self.rfile.read(int(self.headers["Content-Length"]))
 
-    def answer(self, status, told, **headers):
-        text = json.dumps(told).encode()
+    def answer(self, status, payload, **headers):
+        text = json.dumps(payload).encode()
         self.send_response(status)
         for name, value in {"Content-Length": len(text), **headers}.items():
             self.send_header(name.replace("_", "-"), str(value))

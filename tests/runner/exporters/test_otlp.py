@@ -232,7 +232,7 @@ def test_metrics_are_resent_periodically_without_new_events(server, monkeypatch)
     delivery = Delivery("it", exporter_of(f"otlp:{server.url}"))
     delivery.put(EVENTS[0])
     pause = threading.Event()
-    while len(server.all("metrics")) < 3:  # would never end if nobody repeated them
+    while len(server.all("metrics")) < 3:  # would hang if the metrics were not resent
         pause.wait(0.01)
     assert finish_all([delivery], 30) == []
 

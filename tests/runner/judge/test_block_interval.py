@@ -74,7 +74,7 @@ def test_steady_state_waits_until_the_block_interval_is_learned():
     assert learnt == {"hold_s": pytest.approx(33), "interval_s": pytest.approx(11)}
     assert 33 <= at <= 47
     assert reached(PROGRESS, facts=lambda t, n: chain(t))[0] <= 6, "quick chains wait for nothing"
-    assert reached(DURING, facts=blocks(2))[0] == pytest.approx(61, abs=1), "nor does anybody for ever"
+    assert reached(DURING, facts=blocks(2))[0] == pytest.approx(61, abs=1), "the wait is bounded"
 
 
 def test_isolated_height_jump_does_not_affect_the_block_interval_estimate():

@@ -527,7 +527,7 @@ def test_clock_skew_is_unverified_if_the_clock_was_never_measured():
 
 
 def with_process_samples(journal, samples):
-    journal.world.looks = samples
+    journal.world.process_state = samples
     return journal
 
 

@@ -138,11 +138,11 @@ def test_target_selection_uses_the_same_current_facts_as_predicates():
     """Derived facts are included, so that ``where: lag > 3`` works."""
 
     def facts(t, n):
-        told = {"head": [int(t) - (4 if n == "n2" else 0), "x"]}
-        return {**told, "peers": 3} if t < 8 else told
+        reported = {"head": [int(t) - (4 if n == "n2" else 0), "x"]}
+        return {**reported, "peers": 3} if t < 8 else reported
 
     *_, (_, watch) = following([], Journal(World(list(N), facts), until=10))
     assert [watch.facts()[n]["lag"] for n in N] == [0, 4, 0, 0]
     assert watch.facts()["n1"]["height"] == 10
     assert watch.facts()["n1"]["restarts"] == 0
-    assert "peers" not in watch.facts()["n1"], "what is said no longer is nobody's"
+    assert "peers" not in watch.facts()["n1"], "a fact that is no longer reported is dropped"

@@ -131,8 +131,8 @@ def test_node_on_a_host_without_an_agent_is_unknown_until_rediscovered(found, ve
         journal.add("problem", LOST, node=N[3], host="north", text="v4 is on north now", unseen=True)
     if found:
         journal.add("place", found, node=N[3], host="north", pids=[7], why="it is on another host")
-    told = judge(scenario(expect("always", "up", name="all are up")), journal.events())
-    assert told.verdict == verdict, told.reasons
+    judgement = judge(scenario(expect("always", "up", name="all are up")), journal.events())
+    assert judgement.verdict == verdict, judgement.reasons
 
 
 def test_node_that_responds_from_a_host_without_an_agent_counts_as_up():

@@ -494,7 +494,7 @@ def test_malformed_event_raises_a_journal_error_with_its_index():
 
 
 def test_window_with_no_node_to_check_is_unknown_not_violated():
-    # n1 is killed for good, and nothing is asked of anybody else.
+    # n1 is killed permanently, and the expectation covers no other node.
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     dead = {"status": {"n1": {"is": "down", "signal": "kill", "wipe": False}}}
     for event in journal.extra:

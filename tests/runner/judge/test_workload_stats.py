@@ -80,7 +80,7 @@ def test_lost_writes_are_counted_and_listed_with_key_and_node():
     assert found.lost == 20
     assert [one.key for one in found.astray][:2] == ["st3fa9c1s0000n000000000", "st3fa9c1s0001n000000000"]
     assert found.astray[0].at == ("n3",)
-    assert found.doubled is None, "nobody could tell"
+    assert found.doubled is None, "duplicates could not be detected"
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ def container(name: str, service: str = "", **fields) -> Container:
     return Container(id=name * 3, name=name, **fields)
 
 
-class Telling:
+class StubEngine:
     """An engine with these containers."""
 
     def __init__(self, *there: Container) -> None:
@@ -34,7 +34,7 @@ OTHER = container("lonely")
 
 def discovered_names(*groups: Group, containers=(*MINERS, BOOT, OTHER), **place: str):
     network = Network("docker", groups, place=place)
-    found = discovery.node_infos(network, discovery.discover(Telling(*containers), network))
+    found = discovery.node_infos(network, discovery.discover(StubEngine(*containers), network))
     return [node.name for nodes in found.values() for node in nodes]
 
 
@@ -71,7 +71,7 @@ def test_one_off_compose_container_is_not_a_node():
 
 def test_auto_removed_container_is_marked_as_not_restartable():
     network = Network("docker", (group(zone_from={"label": "zone"}),), place={"project": "chain"})
-    engine = Telling(MINERS[0], container("chain-miner-3", "miner", passing=True))
+    engine = StubEngine(MINERS[0], container("chain-miner-3", "miner", passing=True))
     three, ten = discovery.node_infos(network, discovery.discover(engine, network))["miners"]
     assert (three.comes_back, ten.comes_back, ten.zone) == (False, True, "eu")
 

@@ -31,7 +31,7 @@ def test_slow_reader_gets_all_output_and_the_stream_does_not_busy_wait():
     server = threading.Thread(target=lambda: (far_end.sendall(as_server(sent)), far_end.close()))
     server.start()
     before = -1
-    while before != stream.turns:  # nobody reads: it comes to rest
+    while before != stream.turns:  # without a reader, the stream stalls
         before = stream.turns
         time.sleep(0.1)
         assert stream.turns < 10_000, "it never rests"

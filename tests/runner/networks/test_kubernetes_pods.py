@@ -33,11 +33,11 @@ def test_replicaset_pods_are_numbered_by_age_and_daemonset_pods_by_host():
         pod("web-abc-x", ("ReplicaSet", "web-abc"), age=1),
         pod("web-abc-y", ("ReplicaSet", "web-abc"), age=9),
     ]
-    eyes = [
+    daemon_pods = [
         pod("eye-1x", ("DaemonSet", "eye"), host="h2", age=9),
         pod("eye-2x", ("DaemonSet", "eye"), host="h1"),
     ]
-    assert {n: p.name for n, p in nodes_of(web + eyes).items()} == {
+    assert {n: p.name for n, p in nodes_of(web + daemon_pods).items()} == {
         "web-1": "web-abc-y",
         "web-2": "web-abc-x",
         "eye-1": "eye-2x",

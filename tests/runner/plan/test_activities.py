@@ -87,8 +87,8 @@ def test_faults_can_be_judged_when_they_end_without_waiting_for_after_windows():
 def test_action_in_a_recovery_window_warns_but_a_probe_does_not():
     after = expect("after", "split", CONNECTED, "10s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
-    (doubt,) = plan(split, drain(), expectations=[after]).warnings
-    assert "'drain' starts inside it" in doubt
+    (warning,) = plan(split, drain(), expectations=[after]).warnings
+    assert "'drain' starts inside it" in warning
     asks = step("ask", "activity", {**RUN, "type": "probe"}, "10s")
     assert plan(split, asks, expectations=[after]).warnings == ()
 

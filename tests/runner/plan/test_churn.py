@@ -155,11 +155,11 @@ def test_churn_rejects_roll_onset_heal_and_flap_modifiers(modifier):
 def test_churn_description_lists_every_absence_and_join():
     plan = planned(step("churn", "churn", {"of": ["n1", "n2"], "leave": 1, "join": 1}, "10s", "5s"))
     trial = occurrence_named(plan, "churn")
-    [who] = trial.chosen.targets
+    [joiner] = trial.chosen.targets
     assert descriptions.describe_fault(trial.fault) == "churn leave: 1, join: 1, on [n1, n2]"
     assert descriptions.describe_targets(trial, plan)[1:] == [
-        f"absent: {who} from 10s to 15s",
-        f"join: {who} at 15s",
+        f"absent: {joiner} from 10s to 15s",
+        f"join: {joiner} at 15s",
     ]
     for_good = planned(step("churn", "churn", {"leave": 1}, "10s", "5s"))
     assert descriptions.describe_targets(for_good.occurrences[0], for_good)[1:] == [

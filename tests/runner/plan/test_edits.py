@@ -110,7 +110,7 @@ def test_finished_steps_are_pruned_and_their_names_can_be_reused(plan):
     assert trials(edits.prune_finished(grown, 9.9)).keys() == trials(grown).keys()
     other = {"at": "20s", "for": "1s", "partition": {"sides": [1, "rest"]}, "name": "split"}
     again = trials(edits.with_steps(left, [other]))["split"]
-    assert len(again.chosen.sides["a"]) == 1, "nothing is left of whom the first one hit"
+    assert len(again.chosen.sides["a"]) == 1, "the first step's targets are not carried over"
     assert model_at(left, 20.0) == model_at(grown, 20.0)
 
 

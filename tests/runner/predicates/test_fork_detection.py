@@ -128,6 +128,6 @@ def test_fork_violates_agreement_and_a_lagging_node_is_not_a_fork(form, lag, spe
             counts[found.answer] += 1
             if wrong := mistake(found.answer, chains, before, nodes, lag):
                 tips = [(len(c) - 1, c[-1]) for c in chains.values()]
-                pytest.fail(f"seed {seed}, look {sample}: {found.reason}, but {wrong}: {tips}")
+                pytest.fail(f"seed {seed}, sample {sample}: {found.reason}, but {wrong}: {tips}")
     assert counts[UNKNOWN] < 0.05 * sum(counts.values()), counts
     assert min(counts[HELD], counts[VIOLATED]) > 100, counts

@@ -19,8 +19,8 @@ def observed(seed):
     )
     names = [f"n{i}" for i in range(count + count // 4)]
     nodes = tuple(rng.sample(names, count))
-    told = [(rng.choice(names), rng.choice(names)) for _ in range(int(rng.uniform(0.2, 3) * count))]
-    edges = graph_algorithms.Edges((a, b) for a, b in told if a != b)
+    random_pairs = [(rng.choice(names), rng.choice(names)) for _ in range(int(rng.uniform(0.2, 3) * count))]
+    edges = graph_algorithms.Edges((a, b) for a, b in random_pairs if a != b)
     graph = nx.Graph()
     graph.add_nodes_from(nodes)
     graph.add_edges_from((a, b) for a, b in edges if {a, b} <= set(nodes))

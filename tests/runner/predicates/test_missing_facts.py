@@ -21,8 +21,8 @@ def without_facts(*facts, node="n2", since=10.0):
     """Build facts for a node that keeps responding, but stops reporting these facts."""
 
     def facts_of(t, n):
-        told = everything(t)
-        return {k: v for k, v in told.items() if k not in facts} if n == node and t >= since else told
+        reported = everything(t)
+        return {k: v for k, v in reported.items() if k not in facts} if n == node and t >= since else reported
 
     return network(facts_of)
 
@@ -51,7 +51,7 @@ REQUIRED_FACTS = [
 
 @pytest.mark.parametrize(("expression", "fact"), REQUIRED_FACTS, ids=[f"{e}-{f}" for e, f in REQUIRED_FACTS])
 def test_fact_that_is_no_longer_reported_makes_the_result_unknown(expression, fact):
-    assert found(without_facts("nothing"), expression).answer is HELD, "it holds as long as it is said"
+    assert found(without_facts("nothing"), expression).answer is HELD, "held while the fact is reported"
     now = found(without_facts(fact), expression)
     assert (now.answer, "n2" in now.reason) == (UNKNOWN, True), now.reason
     assert found(without_facts(fact), expression, at=9.9).answer is HELD

@@ -279,7 +279,7 @@ def test_every_predicate_has_held_violated_and_unknown_test_cases():
     # These have the three results in test files of their own.
     elsewhere = {"propagates", "missed_slots", "proposed", "layers_agree", "linearizable", "available"}
     for name in catalogue().keys() - elsewhere:
-        # Processes and logs come as events, not as samples: there is nothing that our eye could miss one by one.
+        # Process changes and logs arrive as events, so there are no samples for the monitor to miss.
         expected = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}
         assert answers.get(name, set()) >= expected, name
 

@@ -30,8 +30,8 @@ def test_written_events_are_read_back_in_order(tmp_path):
 
 def test_brief_reading_omits_node_facts_unless_a_sample_has_a_version(tmp_path):
     silent = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": {"facts": {"height": 3}}}, "swept": 0.9}
-    telling = {**silent, "nodes": {"n1": {"facts": {"version": "v2"}}}}
-    path = write_journal(tmp_path / "j", silent, telling, {**silent, "event": "other"})
+    with_facts = {**silent, "nodes": {"n1": {"facts": {"version": "v2"}}}}
+    path = write_journal(tmp_path / "j", silent, with_facts, {**silent, "event": "other"})
     head, *every = Reader(path).events()
     assert list(Reader(path).events(brief=lambda: False)) == [head, *every]
     assert list(Reader(path).events(brief=lambda: True)) == [head, {**every[0], "nodes": {}}, *every[1:]]

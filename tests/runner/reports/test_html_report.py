@@ -119,12 +119,12 @@ def test_downsampling_keeps_the_worst_state_of_each_node(stored, monkeypatch):
 
 def test_track_encoding_preserves_the_recorded_values():
     track = Track("weight", "weight", "number")
-    told = {"a": [1, 1, None, 2.5, 2.5, 0], "b": [None, 7, 7, 7, None, None]}
+    reported = {"a": [1, 1, None, 2.5, 2.5, 0], "b": [None, 7, 7, 7, None, None]}
     for at in range(6):
-        for node, values in told.items():
+        for node, values in reported.items():
             track.record(at, node, values[at])
     data = {"names": ["a", "b"], "tracks": [track.encoded(["a", "b"])]}
-    assert {n: [value(data, "weight", n, at) for at in range(6)] for n in told} == told
+    assert {n: [value(data, "weight", n, at) for at in range(6)] for n in reported} == reported
 
 
 def test_untrusted_text_cannot_inject_html_or_scripts(stored):
@@ -233,4 +233,4 @@ def test_workload_responses_are_plotted_on_the_same_time_axis_as_faults(loaded):
     left, middle = 3 * float(bar[1]), 3 * (float(bar[1]) + float(bar[2]) / 2)
     assert (ends["unknown"][0], ends["unknown"][-1]) == pytest.approx((left, middle), abs=2)
     assert ends["refused"][0] == pytest.approx(middle, abs=2)
-    assert len(ends["half"]) == 2, "there is a gap where nobody was answered"
+    assert len(ends["half"]) == 2, "the line has a gap where no request got a response"

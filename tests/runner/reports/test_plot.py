@@ -43,7 +43,7 @@ def test_second_parameter_becomes_series_and_third_becomes_panels():
     assert words[:2] == ["small = 10%", "small = 30%"]
     assert [w for w in words if w.startswith("where")] == ["where = halves", "where = ring"]
     assert svg.count(RING) == 12 * 3
-    assert svg.count("stroke-dasharray") > 1, "grey paper tells series apart"
+    assert svg.count("stroke-dasharray") > 1, "series are distinguishable in greyscale"
 
 
 def test_several_scenarios_are_plotted_side_by_side():

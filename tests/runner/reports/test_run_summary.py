@@ -46,7 +46,7 @@ def test_long_names_fit_a_narrow_terminal_and_the_run_path_stays_whole(held):
     held["reasons"] = ["z" * 500]
     *lines, path = lines_of(held, width=60)
     assert max(map(len, lines)) <= 60
-    assert path.endswith(" runs/20261124-100000-halves"), "whoever copies it needs all of it"
+    assert path.endswith(" runs/20261124-100000-halves"), "the path is not truncated, so it can be copied"
 
 
 def test_control_characters_do_not_reach_the_terminal(violated):

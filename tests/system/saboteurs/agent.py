@@ -37,7 +37,8 @@ HEALING = ("heal", "bye", "lease")
 def reports(self, change, before):
     """Everything that an honest agent would report of a change, invented."""
     pids = {
-        n: [m.pid for m in who] or [1] for n, who in self._nodes.members(self._nodes.all.values()).items()
+        n: [m.pid for m in processes] or [1]
+        for n, processes in self._nodes.members(self._nodes.all.values()).items()
     }
     status, old = (s.get("status") or {} for s in (change.state, before))
     for name in {*status, *old}:
@@ -62,11 +63,11 @@ def reports(self, change, before):
     for name in {*versions, *former}:
         version = versions.get(name, self._nodes[name].spec.version)
         if version != former.get(name, self._nodes[name].spec.version):
-            anew(self, name, pids, "upgrade", version=version)
+            report_restart(self, name, pids, "upgrade", version=version)
     for event in change.events:
         if event["do"] == "restart":
             for name in event["nodes"]:
-                anew(self, name, pids, "restart")
+                report_restart(self, name, pids, "restart")
         elif event["do"] == "start":
             for name in event["nodes"]:
                 self._emit("started", node=name, pid=pids[name][0], why="first")
@@ -76,7 +77,7 @@ def reports(self, change, before):
             self._emit("reset", pairs=ended, destroyed=len(ended), left=0)
 
 
-def anew(self, name, pids, why, **version):
+def report_restart(self, name, pids, why, **version):
     """Falsely report that a node was restarted."""
     self._emit("exited", node=name, pid=pids[name][0], code=-15, expected=True)
     self._emit("started", node=name, pid=pids[name][0], why=why, **version)
@@ -104,7 +105,7 @@ def quietly(self, change):
         m._emit = lambda *_, **__: None
     honest_begin(self, change._replace(prepared=None), lambda _: None)
     self._emit = emits[0]
-    # What others say of it comes later, in bits.
+    # Other components emit their events for the change later, one by one.
     self._loop.after(1.0, lambda: [setattr(m, "_emit", e) for m, e in zip(muted, emits, strict=True)])
 
 
@@ -220,7 +221,7 @@ def main() -> None:
     lie = os.environ["SABOTAGE"]
     if lie in LIES:
         timeline.Timeline._begin = LIES[lie]
-        Lapses._emit_lapse = Lapses.report = lambda *_, **__: None  # what disappears is not told
+        Lapses._emit_lapse = Lapses.report = lambda *_, **__: None  # do not report lapsed faults
     elif lie in ("stale", "partial"):
         sampler.RoundObserver._close = altered({"stale": stale, "partial": partial}[lie])
     else:

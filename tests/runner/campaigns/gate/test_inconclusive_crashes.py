@@ -114,7 +114,7 @@ def test_a_journal_cut_short_by_a_killed_runner_does_not_count_as_a_possible_cra
 def test_a_node_that_exits_before_the_steady_state_leaves_no_crash_unconfirmed(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, expect=[{"before": "faults", "that": "height < 0"}]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
-        run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
+        run.clock.at(1.0, lambda: run.hosts.emit("exited", node="n2", code=1))
         run.end()
     store(tmp_path, [RUN, {**run.events("end")[0], "detail": "reworded"}])
     assert gaps_of(tmp_path) == 1

@@ -73,7 +73,7 @@ def test_expect_request_returns_the_time_at_which_its_window_closes(run):
     recovers = {"after": "split", "within": "5s", "hold": "3s", "that": "connected"}
     reply = run.ask(10.0, "expect", expect=recovers)
     run.end()
-    assert reply[0][1]["closes_s"] == 44.0, "healed at 35 s, 5 to recover, 3 to hold, a last look"
+    assert reply[0][1]["closes_s"] == 44.0, "healed at 35 s, 5 to recover, 3 to hold, a final sample"
 
 
 def test_externally_controlled_run_begins_and_finishes_on_request(monkeypatch, tmp_path):

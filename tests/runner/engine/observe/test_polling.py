@@ -75,7 +75,7 @@ def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
     first = observed[1].link.asked[0][1]["fetch"][0]["headers"]
     assert not [do for do, _ in sample(*observed, why="status 401") if do == "observe"], "it is the same"
     (tmp_path / "cookie").write_text("me:second")
-    assert not [do for do, _ in sample(*observed) if do == "observe"], "nobody refuses it"
+    assert not [do for do, _ in sample(*observed) if do == "observe"], "no node rejects the credentials"
     (after_restart,) = [fields for do, fields in sample(*observed, why="status 401") if do == "observe"]
     assert after_restart["fetch"][0]["headers"] != first
 

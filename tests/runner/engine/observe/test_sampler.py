@@ -181,7 +181,7 @@ def test_fact_missing_from_a_response_becomes_unknown_immediately(gone):
     take(sampler, sample_of([True], n1={"height": 5, "leader": "a"}))
     out = take(sampler, sample_of([True], n1=gone))
     assert out["nodes"] == {"n1": {"facts": {"leader": None}}}
-    assert take(sampler, sample_of([True]))["nodes"] == {}, "it is said once"
+    assert take(sampler, sample_of([True]))["nodes"] == {}, "the change is reported once"
     assert take(sampler, sample_of([True], n1={"height": 5, "leader": "a"}))["nodes"]["n1"]["facts"] == {
         "leader": "a"
     }
@@ -314,7 +314,7 @@ def test_graph_is_unknown_while_the_connections_cannot_be_read(sampler):
     assert take(sampler, {**unchanged, "unread_s": 0.6}, t=1.5)["graph"] is None
     assert "graph" not in take(sampler, {**unchanged, "unread_s": 2.6}, t=3.5)
     assert take(sampler, {**unchanged, "unread_s": 62.0}, t=63.0)["graph"] is None
-    assert take(sampler, unchanged, t=63.5)["graph"]["overlay"] == [["n1", "n2"]], "as they were, it says"
+    assert take(sampler, unchanged, t=63.5)["graph"]["overlay"] == [["n1", "n2"]], "reported as unchanged"
 
 
 def test_graph_is_written_when_reachability_changes_and_at_key_frames(sampler):

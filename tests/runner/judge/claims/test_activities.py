@@ -7,16 +7,16 @@ from runner.judge.live import LiveJudge
 from tests.builders.journals import Journal, World, expect, names, scenario
 
 
-def drained(*, until=30.0, edges=None, **told) -> Journal:
+def drained(*, until=30.0, edges=None, **result_fields) -> Journal:
     """Build a journal with an activity that starts at 10 s and ends with the given fields."""
     journal = Journal(World(names(4), edges=edges), until=until)
-    over = told.pop("t", 12.5)
-    journal.step("drain", "activity", 10.0, over if told else 10.0, targets=[], claims=("activity",))
+    over = result_fields.pop("t", 12.5)
+    journal.step("drain", "activity", 10.0, over if result_fields else 10.0, targets=[], claims=("activity",))
     journal.extra[-1]["spans"] = [[10.0, 10.0, None]]
     journal.model(10.0, {})
-    if told:
+    if result_fields:
         common = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "output": None, "why": ""}
-        journal.add("activity", over, **{**common, **told})
+        journal.add("activity", over, **{**common, **result_fields})
     return journal
 
 

@@ -11,8 +11,8 @@ def fault(journal: Journal):
     return verdict.faults[0], verdict
 
 
-def restarted(*, born=None, looks=None) -> Journal:
-    journal = Journal(World(names(4), born=born, looks=looks), until=30.0)
+def restarted(*, born=None, process_state=None) -> Journal:
+    journal = Journal(World(names(4), born=born, process_state=process_state), until=30.0)
     journal.step("rude", "restart", 10.0, 10.0, targets=["n1"], claims=("restarted",))
     journal.model(10.0, {})
     journal.add("exited", 10.05, node="n1", pid=4, code=-9, expected=True)
@@ -37,9 +37,9 @@ def test_process_started_later_than_reported_disproves_the_restart():
 
 def test_missing_process_disproves_the_restart_unless_its_exit_was_recorded():
     gone = lambda t, n: "none" if n == "n1" and t > 10 else "running"  # noqa: E731
-    found, _ = fault(restarted(looks=gone))
+    found, _ = fault(restarted(process_state=gone))
     assert (found.effective, "no process was running" in found.reason) == (False, True)
-    ended = restarted(looks=gone).add("exited", 10.4, node="n1", pid=5, code=1, expected=False)
+    ended = restarted(process_state=gone).add("exited", 10.4, node="n1", pid=5, code=1, expected=False)
     assert fault(ended)[0].effective is True
 
 
@@ -56,7 +56,7 @@ def test_node_reported_as_restarted_but_without_a_process_is_not_healed():
         return Journal(World(names(4), **world), until=30.0).kill(10.0, 20.0, ["n1"])
 
     assert fault(crashed())[0].healed is True
-    away = fault(crashed(looks=lambda t, n: "none" if n == "n1" and t > 10 else "running"))
+    away = fault(crashed(process_state=lambda t, n: "none" if n == "n1" and t > 10 else "running"))
     assert (away[0].healed, away[1].exit_code) == (False, 5)
     assert "n1 was reported to run again, but no process was running" in away[0].reason
 
@@ -66,7 +66,7 @@ def test_node_restarted_before_the_planned_heal_counts_as_healed():
 
     def crashed(born: float):
         ran = lambda t, n: "none" if n == "n1" and 10 < t < 18 else "running"  # noqa: E731
-        journal = Journal(World(names(4), looks=ran, born=lambda t, n: born), until=30.0)
+        journal = Journal(World(names(4), process_state=ran, born=lambda t, n: born), until=30.0)
         journal.kill(10.0, 20.0, ["n1"])
         journal.extra = [e for e in journal.extra if e["event"] != "started"]
         return fault(journal.add("started", 17.9, node="n1", pid=8, why="heal"))[0]
@@ -77,10 +77,10 @@ def test_node_restarted_before_the_planned_heal_counts_as_healed():
 
 @pytest.mark.parametrize(("stopped_until", "healed"), [(18.0, True), (30.0, False)])
 def test_node_resumed_by_an_expired_lease_is_healed_if_it_runs(stopped_until, healed):
-    def looks(t, node):
+    def process_state(t, node):
         return "stopped" if node == "n1" and 10 < t < stopped_until else "running"
 
-    journal = Journal(World(names(4), looks=looks), until=30.0)
+    journal = Journal(World(names(4), process_state=process_state), until=30.0)
     journal.step("nap", "pause", 10.0, 15.0, targets=["n1"], claims=("paused",))
     journal.model(10.0, {"status": {"n1": {"is": "paused"}}}).add("paused", 10.02, node="n1", pids=[4])
     journal.add("lease", 17.9).add("resumed", 17.9, node="n1", pids=[4]).model(22.0, {})
@@ -100,13 +100,13 @@ def test_fault_that_never_reached_the_agent_is_unverified_rather_than_unhealed(k
 def test_supervisor_restart_is_tolerated_if_the_process_is_promptly_killed():
     def crashed(until: float, *again: float):
         ran = lambda t, n: "none" if n == "n1" and 10 < t < 20 and not 13.9 < t < until else "running"  # noqa: E731
-        journal = Journal(World(names(4), looks=ran), until=30.0).kill(10.0, 20.0, ["n1"])
+        journal = Journal(World(names(4), process_state=ran), until=30.0).kill(10.0, 20.0, ["n1"])
         for t in again:
             journal.add("down", t, node="n1", gone=[8], leaked_s=0.2)
         return fault(journal)[0]
 
     assert crashed(14.1, 14.2).effective is True
-    assert crashed(14.1).effective is False  # nobody told that it was ended
+    assert crashed(14.1).effective is False  # no exit was reported
     assert crashed(17.1, 14.2).effective is False  # and it was not
     assert "n1 ran at" in crashed(17.1, 14.2).reason
 
@@ -118,9 +118,9 @@ def test_node_reported_as_resumed_but_still_stopped_is_not_healed():
     journal.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.0)
     journal.add("resumed", 20.02, node="n1", pids=[4], leaked_s=0.0)
     assert (fault(journal)[0].effective, fault(journal)[0].healed) == (True, True)
-    journal.world.looks = lambda t, n: "stopped" if n == "n1" and t > 10 else "running"
+    journal.world.process_state = lambda t, n: "stopped" if n == "n1" and t > 10 else "running"
     assert fault(journal)[0].healed is False
-    journal.world.looks = lambda t, n: "none" if n == "n1" and t > 10 else "running"
+    journal.world.process_state = lambda t, n: "none" if n == "n1" and t > 10 else "running"
     assert fault(journal)[0].effective is False
 
 
@@ -131,7 +131,7 @@ def test_the_end_of_a_clock_fault_does_not_disprove_a_pause():
 
         paused = {"status": {"n1": {"is": "paused"}}}
         clock = {"clocks": {"n1": {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}}}
-        journal = Journal(World(names(4), looks=samples), until=30.0)
+        journal = Journal(World(names(4), process_state=samples), until=30.0)
         journal.step("asleep", "pause", 10.0, 20.0, targets=["n1"], claims=("paused",))
         journal.model(10.0, {**paused, **clock}).model(14.98, paused).model(20.0, {})
         journal.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.0)
@@ -194,7 +194,7 @@ def test_skew_measured_during_a_slow_heal_does_not_count_as_a_failed_heal():
 
 
 def test_missing_process_does_not_disprove_a_restart_if_a_later_kill_explains_it():
-    journal = restarted(looks=lambda t, n: "none" if n == "n1" and t > 10 else "running")
+    journal = restarted(process_state=lambda t, n: "none" if n == "n1" and t > 10 else "running")
     journal.model(10.5, {"status": {"n1": {"is": "down"}}})
     assert fault(journal)[0].effective is False
     journal.add("exited", 11.2, node="n1", pid=5, code=-9, expected=True)

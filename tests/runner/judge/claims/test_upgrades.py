@@ -147,7 +147,7 @@ def test_permanent_upgrade_ends_when_its_nodes_have_started():
     verdict = judge(scenario(after, steps=("up",)), journal.events())
     assert verdict.faults[0].effective is True
     assert verdict.faults[0].permanent
-    assert verdict.faults[0].healed is None, "the run is over, and nobody waits for it to go back"
+    assert verdict.faults[0].healed is None, "the run has ended, and no rollback is expected"
     [one] = verdict.expectations
     assert (one.verdict, verdict.exit_code) == ("held", 0)
     late = judge(scenario(after, steps=("up",)), upgraded(end=10.0, stays=True).events())

@@ -38,7 +38,7 @@ def test_offset_uses_the_shortest_round_trip_until_it_is_too_old():
     offset = ClockOffset()
     offset.exchange(0.0, 0.001, {**HELLO, "now": 50.0005})
     offset.exchange(10.0, 10.4, {**HELLO, "now": 61.0})
-    assert offset.offset_s == pytest.approx(50.0), "a long trip that says less than is known"
+    assert offset.offset_s == pytest.approx(50.0), "a slow round trip is less precise than the estimate"
     late = 0.2 / DRIFT
     offset.exchange(late, late + 0.1, {**HELLO, "now": late + 50.3})
     assert offset.offset_s == pytest.approx(50.25)

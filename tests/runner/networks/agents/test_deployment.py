@@ -79,7 +79,7 @@ def test_outdated_python_in_a_container_gives_a_one_line_error(tmp_path: Path) -
 def run_piped(words: Sequence[str], python: str = sys.executable) -> subprocess.CompletedProcess[bytes]:
     """Run the agent's command as a login shell would. Its input stays open after the initial data."""
     command = shlex.join([python, *deployment.bootstrap_command(words)[1:]])
-    env = {**os.environ, "SUDO_UID": "0"}  # we are who we are
+    env = {**os.environ, "SUDO_UID": "0"}  # keep the current user
     return subprocess.run(
         ["sh", "-c", command], input=deployment.bootstrap_payload(), capture_output=True, env=env
     )

@@ -12,7 +12,7 @@ class Host:
     """An agent that responds at once, unless its connection is cut."""
 
     def __init__(self, name):
-        self.name, self.cut, self.tell, self.heard = name, False, None, []
+        self.name, self.cut, self.emit, self.heard = name, False, None, []
         self.hello = {"pid": 1, "now": time.monotonic(), "wall_ns": 0}
 
     def request(self, do, **fields):
@@ -27,12 +27,12 @@ class Host:
 
     def lose(self, **how):
         self.cut = True
-        self.tell({"event": "link", "host": self.name, "lost": 1.0, "back": None, **how})
+        self.emit({"event": "link", "host": self.name, "lost": 1.0, "back": None, **how})
 
     def began(self, key):
         now = time.monotonic()
         fields = {"asked": now, "at": now, "done": now, "problems": []}
-        self.tell({"event": "began", "generation": 1, "key": key, **fields})
+        self.emit({"event": "began", "generation": 1, "key": key, **fields})
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def hosts():
 def fleet(hosts, emitted):
     instance = Fleet(emitted.append)
     for host in hosts:
-        instance.join(host.name, lambda take, host=host: setattr(host, "tell", take) or host)
+        instance.join(host.name, lambda take, host=host: setattr(host, "emit", take) or host)
     instance.place({"n1": "east", "n2": "west"})
     yield instance
     instance.close()
@@ -85,7 +85,7 @@ def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, emitted
 def test_fleet_is_reported_gone_only_when_its_last_host_is_gone(fleet, hosts, emitted):
     for host in hosts:
         host.lose()
-        host.tell({"event": "gone", "why": "its lease is over", "healed": True})
+        host.emit({"event": "gone", "why": "its lease is over", "healed": True})
     assert [(e["event"], e["host"]) for e in emitted if e["event"] in ("gone", "given_up")] == [
         ("given_up", "east"),
         ("gone", "west"),

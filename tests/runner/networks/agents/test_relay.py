@@ -15,7 +15,7 @@ class Daemon:
     """Responds to every request, sends the same numbered events to every client, and can be disconnected."""
 
     def __init__(self):
-        self.who = {"boot": "b", "pid": 1, "started": 5}
+        self.identity = {"boot": "b", "pid": 1, "started": 5}
         self.heard, self.ends = [], []
         self.again = [{"event": "began", "key": "a", "seq": 1}, {"event": "began", "key": "b", "seq": 2}]
         self.refuses = None
@@ -35,7 +35,7 @@ class Daemon:
                 self.heard.append(request)
                 if request["do"] == "ack":
                     continue
-                answer = {"id": request["id"], "ok": {**self.who, "generation": 4}}
+                answer = {"id": request["id"], "ok": {**self.identity, "generation": 4}}
                 if self.refuses:
                     answer = {"id": request["id"], "error": self.refuses, "kind": "held"}
                 replies = [answer, *([] if greeted else self.again)]
@@ -106,7 +106,7 @@ def test_received_events_are_acknowledged_with_the_lease_renewal(relay, daemon, 
 )
 def test_reconnecting_to_a_different_agent_marks_the_link_as_lost(relay, daemon, emitted, other, why):
     events(emitted, 2)
-    daemon.who |= other
+    daemon.identity |= other
     daemon.cut()
     emitted.get(timeout=10)
     gone = emitted.get(timeout=10)

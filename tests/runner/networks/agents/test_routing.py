@@ -50,7 +50,7 @@ def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
         "load": "it",
         "streams": [],
         "walks": [],
-    }, "it may look for what others sent"
+    }, "the host may read back writes that other hosts sent"
     assert routed("seek", "west", load="it", of={"0": "0-9"}, streams=streams) == {
         "load": "it",
         "of": {"0": "0-9"},
@@ -164,7 +164,7 @@ def test_host_samples_of_one_round_are_merged():
     assert one["answers"] == {"a": True, "c": False}
     assert one["at"] == 1.2
     assert one["reach"] is None
-    assert one["swept"] < 1.0, "what heartbeats say is older"
+    assert one["swept"] < 1.0, "the heartbeat data is older"
 
 
 def test_silent_host_does_not_block_the_samples_of_other_hosts():
