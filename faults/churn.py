@@ -259,7 +259,7 @@ class _ScheduleBuilder:
 
     pool: Pool
     present: list[str]
-    gone: list[str]
+    departed: list[str]
     """The departed nodes that can be replaced, earliest departure first."""
     waiting: list[str]
     draws: dict[str, dict[str, float]] = field(default_factory=dict)
@@ -311,7 +311,7 @@ class _ScheduleBuilder:
             position_in_slots = i + EDGE + (1 - 2 * EDGE) * rng.random()
             at = round(position_in_slots / count * (self.pool.lasting_s or 0.0), 3)
             leaver = self._pick_safe_leaver()
-            can_join = joins > 0 and bool(self.gone or self.waiting)
+            can_join = joins > 0 and bool(self.departed or self.waiting)
             can_leave = leaves > 0 and bool(self.present)
             if can_leave and can_join:  # choose at random, in proportion to the remaining events
                 can_leave = leaver is not None and rng.randrange(leaves + joins) < leaves
@@ -334,14 +334,14 @@ class _ScheduleBuilder:
     def _leave(self, at: float, node: str) -> None:
         """Schedule a node's departure at ``at`` seconds, and remove its stake from the running stake."""
         self.present.remove(node)
-        self.gone.append(node)
+        self.departed.append(node)
         self._running_stake -= self._stake[node]
         self._record("leave", node, at)
 
     def _join(self, at: float) -> None:
         """Replace the node that left first or, if none has left, start a waiting node."""
-        if self.gone:
-            node = self.gone.pop(0)
+        if self.departed:
+            node = self.departed.pop(0)
         else:
             node = self.waiting.pop(0)
             self._total_stake += self._stake[node]

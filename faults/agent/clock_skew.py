@@ -195,7 +195,7 @@ class Clocks:
         """Return the clock tracer call that sets or restores a node's clock."""
         assert self._tracer
         # The tracer finds a node's processes by its network namespace's inode, or by pid if that is shared.
-        name_and_inode, pids = (node.name, node.place.inode), self.pids_of(node)
+        name_and_inode, pids = (node.name, node.location.inode), self.pids_of(node)
         if formula is None:
             return partial(self._restore, self._tracer, *name_and_inode, pids)
         return partial(self._tracer.set, *name_and_inode, dict(formula), pids)
@@ -240,7 +240,7 @@ class Clocks:
         The record's ``keeper`` is the pid of the clock tracer.
         """
         assert self._tracer
-        undo_records, inode = self._undo_records.setdefault(node.name, {}), node.place.inode
+        undo_records, inode = self._undo_records.setdefault(node.name, {}), node.location.inode
         if inode not in undo_records:
             undo_records[inode] = self._undo.record_undo(
                 KIND, node=node.name, inode=inode, keeper=self._tracer.pid
@@ -287,7 +287,7 @@ class Clocks:
             return
         tracer = self._tracer
         targets = [
-            (target_node.name, target_node.place.inode, self.pids_of(target_node)) for target_node in nodes
+            (target_node.name, target_node.location.inode, self.pids_of(target_node)) for target_node in nodes
         ]
 
         def on_result(rows_by_node: Any, error: Exception | None) -> None:

@@ -42,7 +42,7 @@ class DiskWiper:
         alive = [
             candidate
             for candidate in nodes
-            if candidate.pid is not None and not candidate.place.is_discovered
+            if candidate.pid is not None and not candidate.location.is_discovered
         ]
         for name, members in (self._members(alive) if alive else {}).items():
             node = next(candidate for candidate in alive if candidate.name == name)

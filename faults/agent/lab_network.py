@@ -54,7 +54,7 @@ class LabLocation:
     __slots__ = ("address", "index", "inode", "namespace", "ports")
     is_discovered = False
     shared = False
-    away = False
+    has_no_namespace = False
     cgroup_and_sandbox: Mapping[str, object] = MappingProxyType({})
     others = ()
 

@@ -131,11 +131,11 @@ class Node:
 
     __slots__ = (
         "absent",
-        "awaited",
         "back_off",
         "command",
         "command_queue",
         "delegated",
+        "desired",
         "down_reported",
         "ended_at",
         "exec_callback",
@@ -147,12 +147,13 @@ class Node:
         "is_new",
         "is_start_interrupted",
         "known",
+        "location",
         "log_size_at_start",
         "needs_setup_files",
+        "on_external_start",
         "outside_files",
         "pid",
         "pidfd",
-        "place",
         "provided_files",
         "released_at",
         "replacement",
@@ -168,19 +169,18 @@ class Node:
         "task",
         "timer",
         "version",
-        "want",
         "wipe_due",
     )  # fmt: skip
 
     def __init__(self, spec: Spec, place: Location) -> None:
         """Create the state of a node that has not started. ``place`` has its namespace and addresses."""
         self.spec = spec
-        self.place: Location = place
+        self.location: Location = place
         self.known: dict[int, int] = {}
         """An attached node's processes at the last scan (PID → start time)."""
         self.restart_record: RestartRecord | None = None
         """The restart details of an attached node. None for local and externally restarted nodes."""
-        self.awaited: Awaited | None = None
+        self.on_external_start: Awaited | None = None
         """The callback for a pending external start."""
         self.supervisor: int | None = None
         """The PID of the process that started an attached node and may restart it, if still alive."""
@@ -198,7 +198,7 @@ class Node:
         """Whether ``back`` has reset a restart counter that may have shown a failed start."""
         self.command_queue: list[QueuedCommand] = []
         """The queue of host commands. The first is in progress."""
-        self.want = DesiredState()
+        self.desired = DesiredState()
         self.start_requested = False
         """Whether a start was requested, and no permanent stop since."""
         self.starting = False
@@ -251,8 +251,8 @@ class Node:
 
     def program(self) -> Program:
         """Return the program of the desired version (``want.version``), and record it as the running one."""
-        self.version = self.want.version or self.spec.version
-        return self.spec.program(self.want.version)
+        self.version = self.desired.version or self.spec.version
+        return self.spec.program(self.desired.version)
 
     @property
     def startable(self) -> bool:
@@ -265,12 +265,12 @@ class Node:
 
         It does for a local node, and for a discovered one that has a ``run`` command.
         """
-        return not self.place.is_discovered or bool(self.spec.run)
+        return not self.location.is_discovered or bool(self.spec.run)
 
     @property
     def must_stop(self) -> bool:
         """Whether the node must be down or is being terminated."""
-        return self.want.status == DOWN or isinstance(self.task, TerminateTask)
+        return self.desired.status == DOWN or isinstance(self.task, TerminateTask)
 
 
 def read_spec(raw: Mapping[str, Any]) -> Spec:

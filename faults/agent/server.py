@@ -224,7 +224,7 @@ class Server:
             location.ports = spec.ports
             self._nodes.all[spec.name] = Node(spec, location)
         self._send_nodes_to_monitor()
-        return {"addresses": {created.name: self._nodes[created.name].place.address for created in specs}}
+        return {"addresses": {created.name: self._nodes[created.name].location.address for created in specs}}
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Discover existing nodes, start tracking them, and return their locations."""
@@ -290,7 +290,7 @@ class Server:
         for spec in specs:
             node = self._nodes[spec.name]
             node.spec = spec
-            node.place.ports = spec.ports or node.place.ports
+            node.location.ports = spec.ports or node.location.ports
         self._send_nodes_to_monitor()
         return {}
 
@@ -423,7 +423,7 @@ class Server:
         def stop_own_nodes(errors: list[str]) -> None:
             """Kill the nodes that the agent created, once pending operations end, then shut down."""
             # Discovered nodes were not created by the agent, and keep running.
-            own_nodes = [name for name, node in self._nodes.all.items() if not node.place.is_discovered]
+            own_nodes = [name for name, node in self._nodes.all.items() if not node.location.is_discovered]
             self._nodes.when_quiet(
                 lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(shut_down, errors))
             )
@@ -457,7 +457,7 @@ class Server:
         if node is None or node == _SWITCH:
             return None
         self._timeline.require_nodes([node])
-        return self._nodes[node].place.namespace
+        return self._nodes[node].location.namespace
 
     def _on_nodes_moved(self) -> None:
         """Update this run's exclusive claims and the monitor process after nodes have changed location."""
@@ -478,13 +478,17 @@ class Server:
             return
         pid = os.getpid()
         # ``ns`` is the path of the node's network namespace, and ``others`` are its secondary addresses. A
-        # node in a shared namespace is identified by its pids. ``away`` means that it has no namespace now.
+        # node in a shared namespace is identified by its pids.
         nodes = [
-            {"name": node.name, "address": node.place.address, "ns": f"/proc/{pid}/fd/{node.place.namespace}"}
-            | {"others": node.place.others}
-            | ({"pids": sorted(node.known)} if node.place.shared else {})
-            | ({"away": True} if node.place.away else {})
-            | dict(node.place.cgroup_and_sandbox)
+            {
+                "name": node.name,
+                "address": node.location.address,
+                "ns": f"/proc/{pid}/fd/{node.location.namespace}",
+            }
+            | {"others": node.location.others}
+            | ({"pids": sorted(node.known)} if node.location.shared else {})
+            | ({"away": True} if node.location.has_no_namespace else {})
+            | dict(node.location.cgroup_and_sandbox)
             for node in self._nodes.all.values()
         ]
         nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away

@@ -475,7 +475,9 @@ class Timeline:
         watched = [
             candidate
             for candidate in self._nodes.all.values()
-            if candidate.want.status in (DOWN, PAUSED) and candidate.task is None and not candidate.starting
+            if candidate.desired.status in (DOWN, PAUSED)
+            and candidate.task is None
+            and not candidate.starting
         ]
         by_node = self._nodes.members(watched) if watched else {}
         lapses: dict[str, dict[str | None, str]] = {DOWN: {}, PAUSED: {}}
@@ -484,7 +486,7 @@ class Timeline:
             escaped = [member for member in members if self._runs_despite_fault(node, member)]
             if escaped:
                 listing = ", ".join(f"{member.comm} ({member.pid})" for member in escaped)
-                lapses[node.want.status][node.name] = f"running: {listing}"
+                lapses[node.desired.status][node.name] = f"running: {listing}"
         for status, reasons in lapses.items():
             settled_at: dict[str | None, float] = {
                 name: self._nodes[name].settled_at for name in reasons if name
@@ -497,7 +499,7 @@ class Timeline:
         A process that appeared since the last scan does not count: the node tracker applies the fault to it.
         """
         is_new = self._nodes.is_new(node, member)
-        if node.want.status == DOWN:
+        if node.desired.status == DOWN:
             return not is_new
         return not (member.stopped or member.exiting or is_new)
 

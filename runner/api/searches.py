@@ -39,8 +39,8 @@ class SearchResult(CampaignResult):
             self.exit_code = exit_codes.ABORTED
         elif self.findings:
             self.exit_code = exit_codes.VIOLATED
-        else:  # ``doubt`` says why the trials cannot support a pass
-            self.exit_code = exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
+        else:
+            self.exit_code = exit_codes.INCONCLUSIVE if tally.inconclusive_reason else exit_codes.HELD
         self.data: dict[str, Any] = {
             "schema": 0,
             "found": self.findings[0].to_json() if self.findings else None,
@@ -48,7 +48,7 @@ class SearchResult(CampaignResult):
             "seed": search.seed,
             "folder": str(search.folder),
             "outcomes": tally.outcomes,
-            "inconclusive_reason": None if self.findings else ended_by or tally.doubt or None,
+            "inconclusive_reason": None if self.findings else ended_by or tally.inconclusive_reason or None,
             **search.to_json(),
         }
 
@@ -151,8 +151,8 @@ def _describe(search: Search, tally: SearchTally) -> str:
             f"unverified, so not tested: {', '.join(f'{kind} ({n})' for kind, n in unverified.items())}"
         )
     lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
-    if not search.findings and tally.doubt:
-        lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {report_file}")
+    if not search.findings and tally.inconclusive_reason:
+        lines.append(f"INCONCLUSIVE ({tally}): {tally.inconclusive_reason}; {report_file}")
     elif not search.findings:
         scope = " under the verified faults" if unverified else ""
         lines.append(f"no violation found in {trials} ({tally}){scope}; {report_file}")
@@ -163,8 +163,8 @@ def _describe(search: Search, tally: SearchTally) -> str:
         ]
         lines += [finding.reason, *([f"log of {finding.error_line}"] if finding.error_line else [])]
         reruns = (
-            f"reproduced in {finding.broke} of {finding.tried} reruns"
-            if finding.tried
+            f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"
+            if finding.confirmation_runs
             else "not shrunk or rerun"
         )
         lines.append(f"the violation was {reruns}")

@@ -112,7 +112,7 @@ class CampaignScheduler:
             resume.Sources(gate),
             gate.reset,
             gate.folder,
-            words=words,
+            arguments=words,
             note=note,
             on_result=self._on_result,
         )

@@ -34,7 +34,7 @@ class TrialPool:
     """Runs trials in ``processes``, which the user enters.
 
     With ``folder``, each trial has a record there, and a result in ``history``. ``reset`` runs in
-    ``reset_folder``. ``words`` are further flags of ``seatrial run``.
+    ``reset_folder``. ``arguments`` are further flags of ``seatrial run``.
     """
 
     processes: Processes[Any]
@@ -46,7 +46,7 @@ class TrialPool:
     reset_folder: str | None = None
     blames: bool = True
     """Whether records name the network, so that an unhealthy start counts against the trial before it."""
-    words: Sequence[str] = ()
+    arguments: Sequence[str] = ()
     note: Callable[[str], None] = lambda text: None
     on_result: Callable[[Entry], None] = lambda entry: None
     history: History = field(default_factory=History)
@@ -136,7 +136,7 @@ class TrialPool:
         self.running[trial] = attempt, network
         try:
             options = replace(request.options, name=attempt.run)
-            self.processes.submit(trial, replace(request, options=options), self.words)
+            self.processes.submit(trial, replace(request, options=options), self.arguments)
         except OSError as error:
             self._end_trial(ProcessExit(trial, ABORTED, out="", err=str(error)), cancelled=True)
             raise DirectoryError(f"{trial} cannot be started: {error}") from None

@@ -138,14 +138,14 @@ def watch(
                 },
                 options=RunOptions(early=early, allow_exec=allow_exec),
                 on_trial=_trial_reporter(
-                    len(history.past), shared_network, outage_reporter(exports), json=json, quiet=quiet
+                    len(history.past_trials), shared_network, outage_reporter(exports), json=json, quiet=quiet
                 ),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
                 waits=_wait_exporter(exports),
                 trials=lambda: TrialProcesses(AlertDeduplicator(exports.feed) if exports else None),
             )
             if not quiet:
-                _print_header(len(history.past), out, hours, zone, quiet_hours, days)
+                _print_header(len(history.past_trials), out, hours, zone, quiet_hours, days)
             scheduler.run()
             if exports:
                 exports.emit("stopped", {"why": scheduler.spent or scheduler.ended_by})

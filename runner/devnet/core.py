@@ -131,7 +131,7 @@ class Core(Consensus):
         elif event.frame is None:
             self.drop(link, now, why="it sent a malformed frame")
         else:
-            link.heard = now.mono
+            link.last_received_at = now.mono
             self.on_frame(link, event.frame, now)
 
     def on_frame(self, link: PeerLink, frame: Frame, now: Now) -> None:
@@ -289,10 +289,10 @@ class Core(Consensus):
 
     def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
         """Add what the peer lacks to a frame: addresses, a requested range, blocks, the head and tallies."""
-        # ``learnt`` lists nodes in the order that their addresses were learned; the peer has a prefix of it.
-        if link.announced_peers < len(self.learnt):
-            frame.peers = {name: self.addresses[name] for name in self.learnt[link.announced_peers :]}
-            link.announced_peers = len(self.learnt)
+        # The list is in the order that the addresses were learned; the peer has a prefix of it.
+        if link.announced_peers < len(self.learned_peers):
+            frame.peers = {name: self.addresses[name] for name in self.learned_peers[link.announced_peers :]}
+            link.announced_peers = len(self.learned_peers)
         # The peer requested the chain from the height ``wanted``. Send as much as fits in a frame, with the
         # votes that prove the latest finalized and justified blocks.
         if link.wanted is not None:

@@ -55,7 +55,7 @@ class Ledger:
         self.nodes = nodes
         genesis = Block(layer=0, height=0, parent=network, proposer=0)
         self.final: list[Block] = [genesis]
-        self.places: dict[str, int] = {genesis.hash: 0}
+        self.final_heights: dict[str, int] = {genesis.hash: 0}
         self.live: dict[str, Block] = {}
         self.justified = genesis
         self.head = genesis
@@ -69,17 +69,17 @@ class Ledger:
         return self.final[-1]
 
     def knows(self, name: str) -> bool:
-        """Return whether a pending block (``live``) or a finalized one (``places``) has the hash ``name``."""
-        return name in self.live or name in self.places
+        """Return whether a pending block (``live``) or a finalized one has the hash ``name``."""
+        return name in self.live or name in self.final_heights
 
     def get(self, name: str) -> Block | None:
         """Return the block with the hash ``name``, or None.
 
-        ``live`` holds the pending blocks, and ``places`` maps a finalized block's hash to its height.
+        ``live`` holds the pending blocks, and ``final_heights`` maps a finalized block's hash to its height.
         """
         if name in self.live:
             return self.live[name]
-        position = self.places.get(name)
+        position = self.final_heights.get(name)
         return None if position is None else self.final[position]
 
     def rank(self, block: Block) -> int:
@@ -143,7 +143,7 @@ class Ledger:
         if current is None or current.hash != self.finalized.hash:
             return []
         for final_block in reversed(newly_final):
-            self.places[final_block.hash] = final_block.height
+            self.final_heights[final_block.hash] = final_block.height
             self.final.append(final_block)
             self.apply(final_block)
         # Of the pending blocks (``live``), keep only the descendants of the finalized block.

@@ -36,7 +36,7 @@ class PeerLink:
     name: str | None
     outbound: bool
     opened: float
-    heard: float
+    last_received_at: float
     greeted: bool = False
     up: bool = False
     connected: bool = False
@@ -60,7 +60,7 @@ class Peering:
         self.config = config
         self.links: dict[int, PeerLink] = {}
         self.addresses: dict[str, str] = {}
-        self.learnt: list[str] = []
+        self.learned_peers: list[str] = []
         self.retry: dict[str, float] = {}
         self.failures: dict[str, int] = {}
         self.refused: set[str] = set()
@@ -130,12 +130,12 @@ class Peering:
             for name, address in peers.items()
             if name in self.preferences
             and (name not in self.addresses or (first_hand and self.addresses[name] != address))
-            and len(self.learnt) < LEARNT_MAX
+            and len(self.learned_peers) < LEARNT_MAX
         }
         if not fresh:
             return
         self.addresses.update(fresh)
-        self.learnt += fresh
+        self.learned_peers += fresh
         if store:
             self.out.append(Store(["p", fresh]))
 
@@ -145,14 +145,14 @@ class Peering:
         """Start an outbound connection."""
         # Outbound links have negative IDs, so that they never clash with those of inbound links.
         self._next_link -= 1
-        link = PeerLink(self._next_link, name, outbound=True, opened=now.mono, heard=now.mono)
+        link = PeerLink(self._next_link, name, outbound=True, opened=now.mono, last_received_at=now.mono)
         self.links[link.id] = link
         self.out.append(Dial(link.id, self.addresses[name]))
 
     def on_dialled(self, link: PeerLink, now: Now) -> None:
         """Send the hello on a newly established outbound connection."""
         link.connected = True
-        link.heard = now.mono
+        link.last_received_at = now.mono
         self._greet(link, now)
 
     def on_accepted(self, number: int, now: Now) -> None:
@@ -165,7 +165,7 @@ class Peering:
             self.out.append(Close(number))
             return
         self.links[number] = PeerLink(
-            id=number, name=None, outbound=False, opened=now.mono, heard=now.mono, connected=True
+            id=number, name=None, outbound=False, opened=now.mono, last_received_at=now.mono, connected=True
         )
 
     def _greet(self, link: PeerLink, now: Now) -> None:
@@ -312,7 +312,7 @@ class Peering:
             if not link.connected and now.mono - link.opened > DIAL_S:
                 self.drop(link, now, quiet=True)
             elif self.is_dead(link, now):
-                self.drop(link, now, why=f"silent for {now.mono - link.heard:.1f} s")
+                self.drop(link, now, why=f"silent for {now.mono - link.last_received_at:.1f} s")
         for name in self.missing(now):
             if self.retry.get(name, 0.0) <= now.mono:
                 self.dial(name, now)
@@ -323,7 +323,7 @@ class Peering:
 
     def is_dead(self, link: PeerLink, now: Now) -> bool:
         """Return whether a link has been silent, or has failed to come up, for ``DEAD_S``."""
-        return now.mono - link.heard > DEAD_S or (not link.up and now.mono - link.opened > DEAD_S)
+        return now.mono - link.last_received_at > DEAD_S or (not link.up and now.mono - link.opened > DEAD_S)
 
     def missing(self, now: Now) -> list[str]:
         """Return the nodes to dial: preferred peers, and substitutes for those that stay down."""

@@ -47,7 +47,7 @@ class Machine:
     core: Core | None = None
     disk: list[list[Any]] = field(default_factory=list)
     clock: Clock = staticmethod(lambda _: 0.0)
-    life: int = 0
+    incarnation: int = 0
     paused: bool = False
     inbox: list[Event] = field(default_factory=list)
     links: dict[int, tuple[Wire, int]] = field(default_factory=dict)
@@ -65,7 +65,7 @@ class Wire:
 
     ends: tuple[str, str]
     link: list[int | None]
-    standing: bool = False
+    is_established: bool = False
     last: list[float] = field(default_factory=lambda: [0.0, 0.0])
     held: list[tuple[int, bytes | None]] = field(default_factory=list)
     splitters: list[Splitter] = field(default_factory=lambda: [Splitter(), Splitter()])
@@ -125,11 +125,11 @@ class Simulation:
     def start(self, *names: str) -> None:
         """Start the named nodes (default: all) from their disks.
 
-        Raising ``life``, a node's incarnation number, cancels the ticks scheduled for its previous process.
+        Raising a node's ``incarnation`` cancels the ticks scheduled for its previous process.
         """
         for name in names or self.names:
             machine = self.machines[name]
-            machine.life += 1
+            machine.incarnation += 1
             machine.crashed, machine.paused = None, False
             machine.core = build(machine.config)(machine.config, [list(record) for record in machine.disk])
             self._check_finality(name)
@@ -140,7 +140,7 @@ class Simulation:
         for name in names:
             machine = self.machines[name]
             machine.core = None
-            machine.life += 1
+            machine.incarnation += 1
             machine.inbox.clear()
             for link in list(machine.links):
                 self._close_link(machine, link)
@@ -272,12 +272,17 @@ class Simulation:
     def _schedule_tick(self, machine: Machine, t: float) -> None:
         """Schedule a node's next tick, superseding earlier ones. ``life`` is its incarnation number."""
         machine.next_tick = t
-        incarnation = machine.life
+        incarnation = machine.incarnation
         self._schedule(t, lambda: self._tick(machine, incarnation, t))
 
     def _tick(self, machine: Machine, incarnation: int, t: float) -> None:
         """Run a scheduled tick and schedule the next, unless the node is down or the tick is superseded."""
-        if machine.life != incarnation or machine.next_tick != t or machine.core is None or machine.paused:
+        if (
+            machine.incarnation != incarnation
+            or machine.next_tick != t
+            or machine.core is None
+            or machine.paused
+        ):
             return
         self._handle(machine, Tick())
         if machine.core is not None:
@@ -371,21 +376,23 @@ class Simulation:
         wire = Wire(ends=(machine.config.name, name), link=[action.link, None])
         machine.links[action.link] = (wire, 0)
         self.wires.append(wire)
-        self._schedule(self.t + self._delay(), lambda: self._complete_dial(machine, wire, machine.life))
+        self._schedule(
+            self.t + self._delay(), lambda: self._complete_dial(machine, wire, machine.incarnation)
+        )
 
     def _complete_dial(self, machine: Machine, wire: Wire, incarnation: int) -> None:
         """Let a dial reach its peer: connect both ends, or refuse it if the peer is down."""
         link = wire.link[0]
-        if link is None or machine.life != incarnation or self._severed(wire):
+        if link is None or machine.incarnation != incarnation or self._severed(wire):
             return  # the attempt was abandoned or blocked; a blocked dial times out
         peer = self.machines[wire.ends[1]]
         if peer.core is None:
             self._close_link(machine, link)
             self._deliver(machine, Closed(link))
             return
-        # The peer's count of accepted connections gives its link ID; ``standing`` means established.
+        # The peer's count of accepted connections gives its link ID.
         peer.accepted += 1
-        wire.standing, wire.link[1] = True, peer.accepted
+        wire.is_established, wire.link[1] = True, peer.accepted
         peer.links[peer.accepted] = (wire, 1)
         self._deliver(peer, Accepted(peer.accepted))
         self._deliver(machine, Dialled(link))
@@ -421,12 +428,12 @@ class Simulation:
             self._deliver(machine, Received(link, frame))
 
     def _close_link(self, machine: Machine, link: int, *, notify_peer: bool = True) -> None:
-        """Close one end of a connection. If it was established (``standing``), send EOF to the peer."""
+        """Close one end of a connection. If it was established, send EOF to the peer."""
         wire, side = machine.links.pop(link, (None, 0))
         if wire is None:
             return
         wire.link[side] = None
-        if notify_peer and wire.standing:
+        if notify_peer and wire.is_established:
             self._transmit(wire, side, None)
         if wire.link == [None, None] and wire in self.wires:
             self.wires.remove(wire)

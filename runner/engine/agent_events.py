@@ -251,7 +251,7 @@ class AgentEvents:
         inferred_reachability = (
             None
             if reachability.scans_every_sample or is_stale
-            else infer_reachability(live.scheduler.model, reachability.beats)
+            else infer_reachability(live.scheduler.model, reachability.heartbeats)
         )
         self.sample_arrived_at = live.clock.now()
         self.sample_taken_at = sampled_at = self._run_time(event["at"])

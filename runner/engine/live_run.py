@@ -526,7 +526,7 @@ class LiveRun:
         return self._control is not None
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the run has ended; its network may still be there."""
         return self._ended
 

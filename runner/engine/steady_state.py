@@ -32,7 +32,7 @@ class SteadyStateContext(Protocol):
     write: Write
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the run has ended; its network may still be there."""
 
     def begin_timeline(self, now: float, learnt: Any) -> None:
@@ -62,7 +62,7 @@ class SteadyStateWait:
         if self._warming_since is not None:
             self._warm_up_s += now - self._warming_since
         state = live.watch.steady(now - self._warm_up_s)
-        if live.over:
+        if live.has_ended:
             return
         # Workloads start as soon as all nodes respond, since the steady state is measured under load.
         if live.loads.unstarted and (state.reached or live.watch.all_respond):

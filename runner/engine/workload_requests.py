@@ -203,7 +203,7 @@ class WorkloadRequests:
             raise NetworkError(f"'workload': {error}") from None
         if request.value is not None:
             fields["value"] = {
-                "place": list(request.value.place),
+                "place": list(request.value.json_path),
                 "text": request.value.text.replace("$$", DOLLAR),
             }
         if request.errors:
@@ -245,7 +245,7 @@ class WorkloadRequests:
             fields["host"] = node.address
         if request.ok is not None:
             fields["ok"] = {
-                "place": list(request.ok.place),
+                "place": list(request.ok.json_path),
                 "op": request.ok.op,
                 "value": request.ok.value,
             }

@@ -75,7 +75,7 @@ def _affected_nodes(occurrence: Occurrence, t: float) -> frozenset[str] | None:
         return None
     # An interval without ``units`` affects all the nodes that the occurrence touches.
     if any(interval.units is None for interval in active_intervals):
-        return occurrence.touched
+        return occurrence.involved_nodes
     return frozenset().union(*(interval.units or () for interval in active_intervals))
 
 

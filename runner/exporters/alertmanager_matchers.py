@@ -18,10 +18,10 @@ RE2_SYNTAX_ERRORS = ("missing )", "unbalanced parenthesis", "unterminated charac
 
 @dataclass(frozen=True)
 class Matcher:
-    """A condition on a label; ``how`` is ``=``, ``!=``, ``=~`` or ``!~``."""
+    """A condition on a label; ``operator`` is ``=``, ``!=``, ``=~`` or ``!~``."""
 
     name: str
-    how: str
+    operator: str
     value: str
 
     def to_json(self) -> dict[str, object]:
@@ -29,8 +29,8 @@ class Matcher:
         return {
             "name": self.name,
             "value": self.value,
-            "isRegex": "~" in self.how,
-            "isEqual": "!" not in self.how,
+            "isRegex": "~" in self.operator,
+            "isEqual": "!" not in self.operator,
         }
 
 
@@ -64,7 +64,7 @@ def _value(match: re.Match[str]) -> str:
 
 def _validate(matcher: Matcher) -> Matcher:
     """Return the matcher. Raises BadTarget for a regular expression that RE2 would also reject."""
-    if "~" in matcher.how:
+    if "~" in matcher.operator:
         try:
             re.compile(matcher.value)
         except re.error as error:
@@ -75,10 +75,10 @@ def _validate(matcher: Matcher) -> Matcher:
 
 def _requires_label(matcher: Matcher) -> bool:
     """Return whether this is a positive matcher that requires the label to be present."""
-    # ``how`` is the operator. Alertmanager treats a missing label as an empty one.
-    if matcher.how == "=":
+    # Alertmanager treats a missing label as an empty one.
+    if matcher.operator == "=":
         return matcher.value != ""
-    if matcher.how != "=~":
+    if matcher.operator != "=~":
         return False
     try:
         return not re.fullmatch(matcher.value, "")

@@ -222,7 +222,7 @@ class RunMetrics:
         affected: dict[tuple[str, str], set[str]] = {
             (occurrence.step, group_of[node]): set()
             for occurrence in occurrences.values()
-            for node in occurrence.touched
+            for node in occurrence.involved_nodes
             if node in group_of
         }
         for name, nodes in active.items():

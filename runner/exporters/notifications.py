@@ -139,7 +139,7 @@ class _Run:
                 interval.start == interval.end and interval.start <= now for interval in occurrence.intervals
             ):
                 self._reported.add(name)
-                yield self._fault_notice(event, "fault-done", occurrence, occurrence.touched)
+                yield self._fault_notice(event, "fault-done", occurrence, occurrence.involved_nodes)
 
     def _fault_notice(
         self, event: Event, kind: str, occurrence: Occurrence, affected: frozenset[str]

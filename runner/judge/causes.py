@@ -17,7 +17,7 @@ def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
 
     If only the members' conjunction is violated, each member that failed at some time is a cause.
     """
-    member_results = list(zip(window.members, members, strict=True))
+    member_results = list(zip(window.member_tracks, members, strict=True))
     blamed = [
         (track, result) for track, result in member_results if result.answer is Answer.VIOLATED
     ] or member_results
@@ -63,7 +63,7 @@ def _failure(track: Track, at: float | None) -> Finding | None:
     """
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None
-    failures = [sample for sample in track.marks if sample.answer is Answer.VIOLATED]
+    failures = [sample for sample in track.sample_results if sample.answer is Answer.VIOLATED]
     return (
         next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)
         if failures

@@ -25,7 +25,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     ``track`` holds the condition's sample results. A *hold* is the unbroken period in which it is met.
     """
     frame = window.frame
-    samples = _corrected_for_poll_times(track.marks, frame)
+    samples = _corrected_for_poll_times(track.sample_results, frame)
     if forbidden := _forbidden_event(track, samples):
         return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
     # The last sample may lie beyond the window's end, if an undecided recovery was followed further.
@@ -107,10 +107,10 @@ def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleRes
 def _events_missed(frame: Frame, track: Track) -> Resolution | None:
     """Return unknown if a forbidden event, such as a crash, could have been missed; otherwise None.
 
-    Only the last sample result (``track.marks[-1]``) matters, because it covers the whole window.
+    Only the last sample result matters, because it covers the whole window.
     """
-    if track.is_irreversible and track.marks[-1].is_gap and not frame.cut_short:
-        return unknown(track.marks[-1].finding.reason, track.marks[-1].finding.remedy)
+    if track.is_irreversible and track.sample_results[-1].is_gap and not frame.cut_short:
+        return unknown(track.sample_results[-1].finding.reason, track.sample_results[-1].finding.remedy)
     return None
 
 
@@ -246,12 +246,14 @@ def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
 def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], hold: Hold) -> Resolution:
     """Return the held result of a recovery, with its start time and caveats."""
     finding = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
-    # In a list of conditions, only their conjunction (``window.joint``) gets the caveats about timing.
-    caveats = finding.caveats + (_timing_caveats(window, samples, hold) if track is window.joint else ())
+    # In a list of conditions, only their conjunction gets the caveats about timing.
+    caveats = finding.caveats + (
+        _timing_caveats(window, samples, hold) if track is window.joint_track else ()
+    )
     start = hold.start or 0.0
     # If the gaps are ignored, the recovery may turn out to have begun earlier.
     gapless_hold = follow(window.frame.new_hold(), (sample for sample in samples if not sample.is_gap))
-    if track is window.joint and gapless_hold.start is not None and gapless_hold.start < start:
+    if track is window.joint_track and gapless_hold.start is not None and gapless_hold.start < start:
         caveats += (
             f"it may have recovered {_when(window.frame, gapless_hold.start)}, before a gap in the samples",
         )

@@ -94,7 +94,7 @@ def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     """Return when an interval of a fault was actually applied; its planned start if that is unknown."""
     if occurrence.kind == "request" and occurrence.name in index.activities:
         return index.activities[occurrence.name].get("from") or interval.start
-    change = None if occurrence.kind == "activity" else index.line.near(interval.start)
+    change = None if occurrence.kind == "activity" else index.model_timeline.near(interval.start)
     return change.at if change else interval.start
 
 
@@ -151,7 +151,7 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     peak = 0
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
-        limits = index.line.state((interval.start + end) / 2).get("limits", {})
+        limits = index.model_timeline.state((interval.start + end) / 2).get("limits", {})
         nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
         for node in nodes:
             resources = limits.get(node, {}).keys()

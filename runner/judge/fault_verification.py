@@ -84,7 +84,7 @@ class Proof:
                 records.Evidence(item.what, item.expected, item.seen, relative(item.at_s), item.agrees)
                 for item in self.evidence
             ),
-            self.occurrence.stays,
+            self.occurrence.has_lasting_effect,
             self.reason,
             (self.remedy or self._remedy()) if self.effective is None else "",
         )
@@ -213,7 +213,7 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     known_claims = [claims()[claim] for claim in _claims(occurrence, interval) if claim in claims()]
     measured = tuple((claim.name, claim.prove(index, occurrence, interval)) for claim in known_claims)
     # The change of the network state that applied the fault; ``change.done`` is when the agents finished it.
-    change = index.line.near(interval.start)
+    change = index.model_timeline.near(interval.start)
     effect_times = [result.effective_at for _, result in measured if result.effective_at is not None]
     heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
     all_effective = measured and all(result.effective is True for _, result in measured)
@@ -240,7 +240,7 @@ def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> dict[st
 
     They are a likely cause of an ineffective fault, not evidence.
     """
-    changes = [index.line.near(interval.start) for interval in intervals]
+    changes = [index.model_timeline.near(interval.start) for interval in intervals]
     return dict.fromkeys(problem for change in changes if change for problem in change.problems)
 
 
@@ -307,7 +307,7 @@ def _healed(
         return True, ""
     reason = next((result.why_left for result in results if result.healed is None and result.why_left), "")
     # A fault that lasts to the end of the run has no heal to verify, so it needs no reason.
-    return None, "" if occurrence.stays else (reason or "the fault's removal was not measured")
+    return None, "" if occurrence.has_lasting_effect else (reason or "the fault's removal was not measured")
 
 
 def _lapses(
@@ -319,7 +319,7 @@ def _lapses(
     kinds = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
     for event in index.lapses:
         node = event.get("node")
-        if event.get("what") not in kinds or (node and node not in occurrence.touched):
+        if event.get("what") not in kinds or (node and node not in occurrence.involved_nodes):
             continue
         start = float(event.get("from") or event["t"])
         end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)

@@ -21,7 +21,7 @@ class Frame:
     """The latest start of the hold."""
     closes: float
     hold_s: float
-    begun: float
+    fault_began_at: float
     """When the fault began."""
     spans: tuple[Span, ...]
     """The times in which samples count."""

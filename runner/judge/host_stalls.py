@@ -254,7 +254,7 @@ class StallReview:
             return self._with_stall(resolution, window)
         # A pass stands, unless it requires a standstill that the stalls may have caused.
         if resolution.answer is Answer.HELD:
-            if not any(self._is_idle_by_stall(window, track) for track in window.members):
+            if not any(self._is_idle_by_stall(window, track) for track in window.member_tracks):
                 return resolution
             return self._unknown(f"{resolution.reason}; but that proves nothing, because", window)
         # Resolve a violation again without the failures that stalls explain. After a missed deadline, first
@@ -314,7 +314,11 @@ class StallReview:
         # A crash counts only against a predicate that needs responses, and until the node has started again.
         if not (predicate := _predicate(track.that)) or predicate.needs().kind != "response":
             return False
-        starts = [(event["node"], event["t"]) for event in self._index.life if event["event"] == "started"]
+        starts = [
+            (event["node"], event["t"])
+            for event in self._index.lifecycle_events
+            if event["event"] == "started"
+        ]
         return any(
             crash.node in window.nodes
             and crash.t <= sample.t
@@ -341,7 +345,7 @@ class StallReview:
         )
         failure_times = {sample.t for sample in failures}
         explained: list[SampleResult] = []
-        decided = [sample for sample in track.marks if sample.answer is not Answer.UNKNOWN]
+        decided = [sample for sample in track.sample_results if sample.answer is not Answer.UNKNOWN]
         for episode in runs(decided, lambda sample: sample.t in failure_times):
             if self._explains_episode(window, predicate, episode, disruptions):
                 explained += episode
@@ -479,38 +483,38 @@ class StallReview:
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
     """Resolve a window as if the selected failures of each member had been coverage gaps.
 
-    ``select`` returns the failures of one condition. The tracks' sample results (``marks``) are replaced
+    ``select`` returns the failures of one condition. The tracks' sample results are replaced
     temporarily, and restored afterwards.
     """
     tracks = window.tracks()
-    saved = [(track.marks, track.last) for track in tracks]
+    saved = [(track.sample_results, track.last) for track in tracks]
     gap = Finding(Answer.UNKNOWN, "the host stalled", remedy=REMEDY)
     remaining_failures: set[float] = set()
     try:
-        for track in window.members:
+        for track in window.member_tracks:
             selected_times = {sample.t for sample in select(window, track)}
             remaining_failures |= {
-                sample.t for sample in track.marks if sample.answer is Answer.VIOLATED
+                sample.t for sample in track.sample_results if sample.answer is Answer.VIOLATED
             } - selected_times
-            track.marks = [
+            track.sample_results = [
                 SampleResult(sample.t, gap) if sample.t in selected_times else sample
-                for sample in track.marks
+                for sample in track.sample_results
             ]
             if track.cumulative and selected_times:
                 track.last = gap
         # The conjunction's track, if there is one, precedes the members. It fails only where a member still
         # does.
-        for joint in tracks[: -len(window.members)]:
-            joint.marks = [
+        for joint in tracks[: -len(window.member_tracks)]:
+            joint.sample_results = [
                 SampleResult(sample.t, gap)
                 if sample.answer is Answer.VIOLATED and sample.t not in remaining_failures
                 else sample
-                for sample in joint.marks
+                for sample in joint.sample_results
             ]
         return resolve(window)
     finally:
         for track, (marks, last) in zip(tracks, saved, strict=True):
-            track.marks, track.last = marks, last
+            track.sample_results, track.last = marks, last
 
 
 def _onset(window: Window) -> float:
@@ -520,7 +524,9 @@ def _onset(window: Window) -> float:
 
 def _failures(window: Window, track: Track) -> list[SampleResult]:
     """Return a condition's violated results. For a cumulative condition, only the last result counts."""
-    samples = [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.marks
+    samples = (
+        [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.sample_results
+    )
     return [sample for sample in samples if sample.answer is Answer.VIOLATED]
 
 

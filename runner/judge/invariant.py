@@ -20,7 +20,9 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     if track.cumulative:
         return _resolve_cumulative(window, track)
     frame = window.frame
-    samples = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
+    samples = rules.without_excused_gaps(
+        track.sample_results, frame.spans, window.expectation.missing, frame.sample_s
+    )
     untolerated = _untolerated(window, samples)
     if violations := [sample for sample in untolerated if sample.answer is Answer.VIOLATED]:
         return _violation(window, track, violations)
@@ -35,7 +37,7 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         return undecided
     last_held = next((sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD), None)
     if last_held is None:
-        resolution = rules.nothing_examined(track.marks)
+        resolution = rules.nothing_examined(track.sample_results)
         return resolution._replace(remedy=resolution.remedy or "lengthen the window, or shorten 'tolerate'")
     tolerated_count = sum(sample.answer is Answer.VIOLATED for sample in samples)
     caveats: tuple[str, ...] = (
@@ -155,7 +157,7 @@ def _violation(window: Window, track: Track, violations: list[SampleResult]) -> 
     worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
     text = _timed_reason(window, first)
     if len(violations) > 1:
-        sample_count = sum(not sample.finding.neutral for sample in track.marks)
+        sample_count = sum(not sample.finding.neutral for sample in track.sample_results)
         text += f" (in {len(violations)} of {sample_count} samples)"
     if window.frame.tolerate_s:
         text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"

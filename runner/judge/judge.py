@@ -140,19 +140,19 @@ def judge(
     verdict, code, reasons = conclude(*evidence)
     header = index.header
     return Verdict(
-        str(header.get("seatrial", "")),
-        str(header.get("run", "")),
-        header.get("scenario") or {"name": scenario.name, "sha256": scenario.sha256},
-        header.get("seed"),
-        verdict,
-        code,
-        reasons,
-        expectations,
-        faults,
-        recovery.summary(expectations, proofs),
-        header.get("versions") or {},
-        index.every(),
-        bool(index.header.get("undisturbed")),
+        seatrial=str(header.get("seatrial", "")),
+        run=str(header.get("run", "")),
+        scenario=header.get("scenario") or {"name": scenario.name, "sha256": scenario.sha256},
+        seed=header.get("seed"),
+        verdict=verdict,
+        exit_code=code,
+        reasons=reasons,
+        expectations=expectations,
+        faults=faults,
+        recovery=recovery.summary(expectations, proofs),
+        versions=header.get("versions") or {},
+        sampled_s=index.every(),
+        undisturbed=bool(index.header.get("undisturbed")),
         workload=workload_stats(index),
         plugins=tuple(header.get("plugins") or ()),
         reported_peers=peers.results(),
@@ -173,9 +173,11 @@ def _new_history(scenario: Scenario, index: JournalIndex) -> History:
 
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
     """Return the facts whose ``progress`` failed at some sample."""
-    tracks = (track for case in cases for track in case.window.members)
+    tracks = (track for case in cases for track in case.window.member_tracks)
     failed = (
-        track.that for track in tracks if any(sample.answer is Answer.VIOLATED for sample in track.marks)
+        track.that
+        for track in tracks
+        if any(sample.answer is Answer.VIOLATED for sample in track.sample_results)
     )
     return {fact for expression in failed if (fact := progress_fact(expression))}
 
@@ -295,7 +297,7 @@ def _replay(
             now,
             phase=window.phase,
             since=frame.opens,
-            begun=frame.begun,
+            begun=frame.fault_began_at,
             units=units,
             counted=frame.onsets[0] if frame.onsets else None,
             onset=frame.onset(now.t),

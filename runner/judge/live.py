@@ -327,7 +327,9 @@ class LiveJudge:
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
         """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker."""
         expression = recovery.expectation.that
-        finding = self._evaluate(expression, "after", recovery.opens, recovery.begun, occurrence=occurrence)
+        finding = self._evaluate(
+            expression, "after", recovery.opens, recovery.fault_began_at, occurrence=occurrence
+        )
         recovery.feed(t, finding, self.history.memory.sample_s, excused_from)
 
     @property
@@ -406,7 +408,7 @@ class LiveJudge:
         if "activity" in occurrence.claims:
             result = self.history.activities.get(occurrence.name)
             return None if result is None else float(result["t"])
-        change = self.history.line.near(occurrence.end)
+        change = self.history.model_timeline.near(occurrence.end)
         now = self.history.snapshot
         if change is not None:
             return change.done

@@ -28,7 +28,7 @@ class LiveRecovery:
         """
         self.expectation = expectation
         self.opens = times.opens
-        self.begun = begun
+        self.fault_began_at = begun
         self.closes = times.closes or times.opens
         self.hold = Hold(times.hold_s - SLACK_S, times.limit + late_s)
         self.last = NOTHING_SEEN

@@ -47,10 +47,10 @@ def stage_windows(window: Window) -> dict[str, Window]:
         # If the expectation has the same predicate, reuse its results instead of evaluating it again.
         same_tracks = (
             track
-            for track in window.members
+            for track in window.member_tracks
             if isinstance(track.that, Named) and track.that.predicate == predicate
         )
-        stages[stage].joint.source = next(same_tracks, None)
+        stages[stage].joint_track.source = next(same_tracks, None)
     return stages
 
 
@@ -130,7 +130,7 @@ def _recovery_verdict(
     # A forbidden event at this node, such as a crash, rules out a recovery.
     is_refuted = node_results.answer is Answer.VIOLATED and any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
-        for track in window.members
+        for track in window.member_tracks
     )
     # An incomplete hold is enough for a node if the window as a whole recovered (``result.start``).
     if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):

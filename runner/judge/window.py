@@ -44,7 +44,7 @@ class Track:
     that: That
     cumulative: bool = False
     """Whether only the last result counts, because it covers the window's whole history."""
-    marks: list[SampleResult] = field(default_factory=list)
+    sample_results: list[SampleResult] = field(default_factory=list)
     last: Finding | None = None
     first_violated: float | None = None
     withdrawn: Finding | None = None
@@ -85,13 +85,13 @@ class Track:
         """
         source = self.source
         # Reuse the result of an identical track that has already been evaluated on this sample.
-        if source and source.last and source.marks[-1].t == view.now.t:
+        if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
         else:
             self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
-            rules.append(self.marks, view.now.t, self.last)
+            rules.append(self.sample_results, view.now.t, self.last)
         elif self.last.answer is Answer.VIOLATED and self.first_violated is None:
             self.first_violated = view.now.t
         return self.last
@@ -105,9 +105,9 @@ class Window:
         self.expectation = expectation
         self.frame = frame
         self.phase = expectation.phase
-        self.members = [self._track(part) for part in conjuncts(expectation.that)]
-        self._sampled = [track for track in self.members if not track.cumulative]
-        self.joint = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
+        self.member_tracks = [self._track(part) for part in conjuncts(expectation.that)]
+        self._sampled = [track for track in self.member_tracks if not track.cumulative]
+        self.joint_track = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
         self.nodes: dict[str, NodeResults] = {}
         self.failing_at_deadline: dict[str, str] | None = None
@@ -125,7 +125,9 @@ class Window:
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
-        self._at_edges = [track for track in self.members if track.cumulative and track.since is not None]
+        self._at_edges = [
+            track for track in self.member_tracks if track.cumulative and track.since is not None
+        ]
         """The members that also count events at the edges of the fault, until these have passed."""
         self._timing_only = timing_only
         self.hold = frame.new_hold()
@@ -144,7 +146,7 @@ class Window:
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
-        return [self.joint, *self.members] if len(self._sampled) > 1 else self.members
+        return [self.joint_track, *self.member_tracks] if len(self._sampled) > 1 else self.member_tracks
 
     def is_over(self, t: float) -> bool:
         """Return whether the window has closed by ``t``. An undecided recovery keeps it open."""
@@ -222,7 +224,7 @@ class Window:
             self.last_snapshot = view.now
         if not view.has_deadline:
             self._note_slow_starts(view)
-        for track in self.members:
+        for track in self.member_tracks:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)
         if not self._sampled:
@@ -235,7 +237,7 @@ class Window:
             parts = [_per_node(part, view, undecided) for part in parts]
         finding = conjunction(parts)
         if len(self._sampled) > 1:
-            rules.append(self.joint.marks, t, finding)
+            rules.append(self.joint_track.sample_results, t, finding)
         if self.phase == "after":
             _feed_known(self.hold, t, finding)
             _feed_known(self.late_hold, t, finding)
@@ -269,7 +271,7 @@ class Window:
         if self.finished:
             tracks, self._at_edges = self._at_edges, []
         else:
-            tracks = [track for track in self.members if track.cumulative and track.since is None]
+            tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
             self._finish_sampled(closing)
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
@@ -296,16 +298,20 @@ class Window:
                 # The last result was too early or provisional, so evaluate it again now that the window
                 # closes.
                 finding = evaluate(track.that, view)
-                if finding.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
-                    track.marks[-1] = SampleResult(view.now.t, finding)
+                if finding.answer is not Answer.UNKNOWN and track.sample_results[-1].t == view.now.t:
+                    track.sample_results[-1] = SampleResult(view.now.t, finding)
                     self._record_nodes(view.now.t, finding)
                 elif finding.early and track.last.answer is Answer.HELD:
                     track.withdrawn = finding
         # If the conjunction's last result came too early, recompute it from the final results of its
         # conditions.
-        if len(self._sampled) > 1 and self.joint.marks and self.joint.marks[-1].finding.early:
-            finding = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
-            self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, finding)
+        if (
+            len(self._sampled) > 1
+            and self.joint_track.sample_results
+            and self.joint_track.sample_results[-1].finding.early
+        ):
+            finding = conjunction(applicable([track.sample_results[-1].finding for track in self._sampled]))
+            self.joint_track.sample_results[-1] = SampleResult(self.joint_track.sample_results[-1].t, finding)
 
     def _record_last_events(self, track: Track, view: View) -> None:
         """Record a forbidden event that came after the last sample, but before the window closed."""
@@ -316,7 +322,7 @@ class Window:
             if finding.answer is Answer.VIOLATED and finding.silent_since is None:
                 track.last = finding
                 # Sample results are ordered by time, so this one must not precede the last sample.
-                rules.append(track.marks, max(until, view.now.t), finding)
+                rules.append(track.sample_results, max(until, view.now.t), finding)
                 self._record_nodes(until, finding)
 
     def _record_stopped_nodes(self, view: View) -> None:

@@ -140,7 +140,7 @@ def _check_frames(
             yield frame
         elif expectation.phase == "after":
             origin = CALL if from_call else f"the end of {frame.occurrence}"
-            yield deadline(frame.occurrence, frame.begun, max(counts_from, frame.opens), origin)
+            yield deadline(frame.occurrence, frame.fault_began_at, max(counts_from, frame.opens), origin)
         else:
             start = max(counts_from, frame.onsets[0])
             yield _clipped(frame, start + within_s, max(called_at, start) + within_s + hold_s)
@@ -240,7 +240,7 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
         return None
     if "activity" in proof.occurrence.claims and all(interval.healed is None for interval in proof.intervals):
         return None  # The activity's end was not reported.
-    change = index.line.near(proof.occurrence.end)
+    change = index.model_timeline.near(proof.occurrence.end)
     removed_at = change.done if change else proof.occurrence.end
     finished = [
         interval
@@ -260,7 +260,9 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
         if claim in awaited
     ]
     targets = proof.occurrence.targets
-    if targets and not any(index.line.status(last_end + TOLERANCE_S, node) == "running" for node in targets):
+    if targets and not any(
+        index.model_timeline.status(last_end + TOLERANCE_S, node) == "running" for node in targets
+    ):
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
     applied_times = [
@@ -308,7 +310,7 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
     has_duration = all(
         interval.end is not None and interval.end > interval.start for interval in last.intervals
     )
-    change = index.line.near(last.end) if last.end is not None and has_duration else None
+    change = index.model_timeline.near(last.end) if last.end is not None and has_duration else None
     return min(opens, change.done) if change else opens
 
 
@@ -369,7 +371,7 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
             return index.healing
         if end >= index.closed:
             return index.closed
-        change = index.line.near(end)
+        change = index.model_timeline.near(end)
         return change.at if change else end
 
     occurrence = proof.occurrence
@@ -377,9 +379,9 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     has_instants = any(interval.start == interval.end for interval in proof.intervals) and bool(
         occurrence.claims - instantaneous_claims()
     )
-    if occurrence.end is not None and (occurrence.stays or has_instants):
+    if occurrence.end is not None and (occurrence.has_lasting_effect or has_instants):
         # With churn, or effects that outlast the step, use the step's own duration.
-        change = index.line.near(occurrence.start)
+        change = index.model_timeline.near(occurrence.start)
         return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
     return [
         # Use the best known start: measured, else commanded, else planned.

@@ -23,8 +23,8 @@ def resolve(window: Window) -> Resolution:
     resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
     # The result of the conjunction, if there is one, precedes those of the single conditions.
-    member_results = results[-len(window.members) :]
-    errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.members if track.error]
+    member_results = results[-len(window.member_tracks) :]
+    errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
     resolution = worst([*errors, *results])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
@@ -35,7 +35,9 @@ def resolve(window: Window) -> Resolution:
             part.reason for part in member_results if part.answer is resolution.answer and part.reason
         )
         resolution = resolution._replace(reason="; ".join(reasons) or resolution.reason)
-    sample_coverage = [samples(window.joint.marks)] if window.joint.marks else []
+    sample_coverage = (
+        [samples(window.joint_track.sample_results)] if window.joint_track.sample_results else []
+    )
     with_caveats = results if window.phase == "after" else member_results
     caveats = [
         *(text for part in with_caveats for text in part.caveats),
@@ -87,7 +89,7 @@ def _starts_with_gap(window: Window) -> bool:
 
     It is not if the condition has a ``share`` of nodes that was met without the unobserved ones.
     """
-    return any(sample.is_gap for track in window.tracks() for sample in track.marks[:1])
+    return any(sample.is_gap for track in window.tracks() for sample in track.sample_results[:1])
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:

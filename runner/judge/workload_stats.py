@@ -82,7 +82,7 @@ def _longest_node_outage(
     load: WorkloadHistory, index: JournalIndex, network_outage: ClientOutage | None
 ) -> ClientOutage | None:
     """Return the longest outage of a single node, if it is longer than that of the whole network."""
-    joins = index.line.joins()
+    joins = index.model_timeline.joins()
     outages = [
         replace(outage, node=stream.node)
         for stream in load.streams.values()

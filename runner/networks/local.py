@@ -51,7 +51,7 @@ class LocalDriver:
         self.link: Fleet
         self._base = Path(folder)
         self._run: Path
-        self._meanwhile: Meanwhile = nothing
+        self._while_waiting: Meanwhile = nothing
         self._on_event: OnEvent
         self._agent: subprocess.Popen[bytes] | None = None
         self._state: Path | None = None
@@ -127,7 +127,7 @@ class LocalDriver:
 
         Each group starts once the previous group is ready.
         """
-        self._meanwhile = meanwhile
+        self._while_waiting = meanwhile
         for group in self.network.groups:
             for name in group.members:
                 (self._run / "data" / name).mkdir(exist_ok=True)
@@ -426,7 +426,7 @@ class LocalDriver:
         for name in group.members:
             if name in errors:
                 raise NetworkError(f"{name} could not be started: {errors[name]}")
-        wait_ready(self, group, self._meanwhile, self._base)
+        wait_ready(self, group, self._while_waiting, self._base)
 
 
 def _base_environment() -> dict[str, str]:

@@ -153,7 +153,9 @@ def unit_names(units: frozenset[Unit] | None, chosen: Chosen) -> tuple[str, ...]
 def healthy_model(plan: Plan, at_s: float) -> NetworkModel:
     """Return the fault-free model: the nodes started by ``at_s``, with the baseline ``links``."""
     absent = absent_nodes(plan.scenario, plan.index, at_s)
-    return NetworkModel(tuple(node.name for node in plan.nodes if node.name not in absent), rules=plan.normal)
+    return NetworkModel(
+        tuple(node.name for node in plan.nodes if node.name not in absent), rules=plan.baseline_links
+    )
 
 
 def event_of(occurrence: PlannedOccurrence, span: Span) -> dict[str, Any] | None:

@@ -150,7 +150,7 @@ class Plan:
     occurrences: tuple[PlannedOccurrence, ...]
     open_steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    normal: tuple[LinkRule, ...] = ()
+    baseline_links: tuple[LinkRule, ...] = ()
     """Baseline link conditions from the network's ``links``."""
     choices: Mapping[str, Chosen] = field(default_factory=dict)
     """Occurrence name → targets to reuse instead of selecting at random (``replay``)."""

@@ -43,7 +43,7 @@ def make(
         baseline = baseline_rules(scenario.network.links, nodes)
     except LinksError as error:
         raise PlanError([PlanProblem(f"links: {error}")]) from None
-    empty_plan = Plan(scenario, tuple(nodes), seed, (), normal=baseline, choices=dict(choices or {}))
+    empty_plan = Plan(scenario, tuple(nodes), seed, (), baseline_links=baseline, choices=dict(choices or {}))
     plan, problems = _solve(empty_plan, {}, {})
     problems += errors.plan_errors(plan)
     if problems:

@@ -135,7 +135,7 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
 
 def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
-    full_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.normal)
+    full_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.baseline_links)
     baseline_conditions = full_model.on_links(LinkCondition)[1].values()
     added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
     return (

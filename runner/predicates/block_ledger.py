@@ -42,7 +42,7 @@ class Ledger:
     """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
     unchained: dict[int, int] = field(default_factory=dict, kw_only=True)
     """A height at which lists of recent blocks differed below a common block → the heights in a list."""
-    top: int = -1
+    max_height: int = -1
     """The greatest height for which any node reported a hash."""
     before: dict[str, tuple[float, int]] = field(default_factory=dict)
     """Node → the time at which its tip was reported, and its previous height."""
@@ -52,7 +52,7 @@ class Ledger:
     """The part of ``latest`` valid for each node's current chain; the same dict if all of it is."""
     _fresh: list[tuple[Iterable[str], dict[int, str]]] = field(default_factory=list)
     """Batched reports that ``flush`` has not applied yet."""
-    _parted: set[str] = field(default_factory=set)
+    _possibly_diverged: set[str] = field(default_factory=set)
     """Nodes with reported hashes that may not belong to their current chain."""
     _reported_after_wipe: dict[str, set[int]] = field(default_factory=dict)
     """Wiped node → the heights that it has reported since the wipe."""
@@ -71,7 +71,7 @@ class Ledger:
         # ``before`` has an entry for each node whose tip has moved, but a wipe removes that entry.
         moved_or_wiped = bool(self.before or self._reported_after_wipe)
         # Different tips show growth too. No tips at all mean that blocks were only read by height.
-        return self.top > 0 and (moved_or_wiped or len(set(self.tip.values())) != 1)
+        return self.max_height > 0 and (moved_or_wiped or len(set(self.tip.values())) != 1)
 
     def flush(self) -> None:
         """Apply the queued block reports (``_fresh``) to each node's hashes by height.
@@ -146,8 +146,8 @@ class Ledger:
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
         """Return the nodes whose chains are certainly just extended by new blocks from ``lowest`` to ``tip``.
 
-        ``_parted`` has the nodes with earlier blocks that may no longer be on their chain, and ``forked`` the
-        heights with more than one hash. A tip is (height, hash).
+        ``_possibly_diverged`` has the nodes with earlier blocks that may no longer be on their chain, and
+        ``forked`` the heights with more than one hash. A tip is (height, hash).
         """
         old_tips = set(map(self.tip.get, nodes))
         all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
@@ -155,12 +155,12 @@ class Ledger:
         tip_opens_fork = bool(by_hash) and tip[1] not in (by_hash or ())
         # Without any fork, it is enough that a node's old tip is below the new blocks.
         if not self.forked and not tip_opens_fork:
-            if all_tips_are_lower and self._parted.isdisjoint(nodes):
+            if all_tips_are_lower and self._possibly_diverged.isdisjoint(nodes):
                 return nodes
             return [
                 node
                 for node in nodes
-                if node in self.tip and node not in self._parted and self.tip[node][0] < lowest
+                if node in self.tip and node not in self._possibly_diverged and self.tip[node][0] < lowest
             ]
         # With forks, a report can invalidate the hashes of earlier reporters. That depends on the order of
         # the nodes, so return either all of them or none.
@@ -246,7 +246,7 @@ class Ledger:
         else:
             self.before.update({node: entry_by_old_height[self.tip[node][0]] for node in nodes})
         self.tip.update(dict.fromkeys(nodes, tip))
-        self.top = max(self.top, max(points)[0])
+        self.max_height = max(self.max_height, max(points)[0])
 
     def _reporters(self, by_hash: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
         """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
@@ -318,7 +318,7 @@ class Ledger:
         """Add a report's blocks to the node's current chain, discarding hashes that may no longer be on it.
 
         ``self.chain[node]`` is the same dict as ``self.latest[node]``, which already has the new blocks,
-        until hashes are first discarded. ``_parted`` has the nodes at which that has happened.
+        until hashes are first discarded. ``_possibly_diverged`` has the nodes at which that has happened.
         """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
@@ -333,10 +333,10 @@ class Ledger:
             # The node had a reorg, or may have switched forks in the heights that it skipped. The depth is
             # unknown, so no earlier hash can be trusted.
             chain = self.chain[node] = {}
-            self._parted.add(node)
+            self._possibly_diverged.add(node)
         if chain is not self.latest[node]:
             chain.update(points)
-        self.top = max(self.top, highest)
+        self.max_height = max(self.max_height, highest)
         if tip and self.forked:
             self._invalidate_ancestors(node, tip)
 
@@ -351,7 +351,7 @@ class Ledger:
         last_fork_height, first_known_height = self.forked[-1], next(iter(chain))
         if last_fork_height < first_known_height:
             return False
-        was_already_reached = new_height <= self.top
+        was_already_reached = new_height <= self.max_height
         return was_already_reached or not any(
             fork_height in chain and fork_height < old_height for fork_height in self.forked[-2:]
         )
@@ -383,7 +383,7 @@ class Ledger:
                     for block_height, block_hash in chain.items()
                     if block_height >= height
                 }
-                self._parted.add(reporter)
+                self._possibly_diverged.add(reporter)
                 self._sides.pop(reporter, None)
 
     def _differ(self, a: str, b: str, below: int) -> bool:
@@ -529,7 +529,7 @@ class Ledger:
         self.flush()
         for by_node in (self.latest, self.chain, self.tip, self.before, self._sides, self.rewrites):
             by_node.pop(node, None)
-        self._parted.discard(node)
+        self._possibly_diverged.discard(node)
         self._reported_after_wipe[node] = set()
 
 

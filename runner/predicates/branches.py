@@ -219,7 +219,7 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
         if all(by_hash[digest][node] < since for node, digest in hash_by_node.items()):
             continue
         # Look among the most recent heights for a block whose reporters differ at the forked height.
-        for later_height in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
+        for later_height in range(max(height, ledger.max_height - FORKS) + 1, ledger.max_height + 1):
             for digest, reporters in ledger.reports.get(later_height, {}).items():
                 sharing_nodes = [node for node in reporters if node in hash_by_node]
                 if digest != EMPTY and len({hash_by_node[node] for node in sharing_nodes}) > 1:

@@ -47,7 +47,7 @@ def no_points(fact: str) -> Evidence:
 def no_growth(fact: str, ledger: Ledger) -> Gap:
     """Return the gap for a chain without any block that could have been in conflict, or lost."""
     return Gap(
-        f"{fact} stayed at height {ledger.top} for the whole run",
+        f"{fact} stayed at height {ledger.max_height} for the whole run",
         f"wait for {fact} to rise in 'before: faults', or lengthen the run",
     )
 
@@ -328,7 +328,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             summary=f"one hash at each of {len(ledger.reports)} heights",
             nodes=nodes,
             coverage=(Coverage(f"{self.fact} heights compared between nodes", compared_heights, minimum=0),),
-            gaps=() if ledger.top > 0 else (standstill,),
+            gaps=() if ledger.max_height > 0 else (standstill,),
             caveats=audit_caveats(view, self.fact) + (() if ledger.has_grown else (standstill.text,)),
             remedy=remedy,
             distance=0.0,
@@ -438,7 +438,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             summary=f"{self.fact} never went back",
             nodes=nodes,
             share=self.share,
-            gaps=(no_growth(self.fact, ledger),) if ledger and ledger.top == 0 else (),
+            gaps=(no_growth(self.fact, ledger),) if ledger and ledger.max_height == 0 else (),
             caveats=audit_caveats(view, self.fact),
             distance=float(len(decreases)),
             unit="times",

@@ -45,13 +45,13 @@ class Decrease:
 
 @dataclass(frozen=True)
 class Reply:
-    """A probe result, requested at ``asked`` and received at ``t``.
+    """A probe result, requested at ``requested_at`` and received at ``t``.
 
     ``met`` is whether the output is within the tolerance, or None if the probe failed with the error ``why``.
     """
 
     t: float
-    asked: float
+    requested_at: float
     met: bool | None
     output: Any = None
     why: str = ""
@@ -59,7 +59,7 @@ class Reply:
     @property
     def took_s(self) -> float:
         """The duration of the probe call."""
-        return self.t - self.asked
+        return self.t - self.requested_at
 
 
 @dataclass
@@ -72,7 +72,7 @@ class Replies:
 
     def count(self, since: float, until: float) -> int:
         """Count the replies that were requested from ``since`` on and had arrived by ``until``."""
-        first = bisect_left(self.entries, since, key=lambda reply: reply.asked)
+        first = bisect_left(self.entries, since, key=lambda reply: reply.requested_at)
         return bisect_right(self.entries, until, key=lambda reply: reply.t) - first
 
     def around(self, t: float) -> tuple[Reply | None, Reply | None]:
@@ -90,11 +90,11 @@ class ByFact(dict[str, Value]):
 
     def __init__(self, about: frozenset[str] | None) -> None:
         super().__init__()
-        self._about = about
+        self._tracked_facts = about
 
     def get(self, fact: str, default: Any = None) -> Any:
         """Return a fact's history, or ``default``. Raise HistoryNotRetained if the fact is not retained."""
-        if self._about is not None and fact not in self._about:
+        if self._tracked_facts is not None and fact not in self._tracked_facts:
             raise HistoryNotRetained(f"the history of '{fact}' was not retained")
         return super().get(fact, default)
 
@@ -106,7 +106,7 @@ class FactHistory:
     """
 
     def __init__(self, about: frozenset[str] | None = None) -> None:
-        self._about = about
+        self._tracked_facts = about
         self._columns = ByFact[Column](about)
         """Numbers, and the heights of points, by fact."""
         self.texts = ByFact[dict[str, Series[str]]](about)
@@ -190,7 +190,7 @@ class FactHistory:
         for _, facts, _ in changes:
             if not self.known.issuperset(facts):
                 self.known.update(fact for fact, value in facts.items() if value is not None)
-        grouped = SampleChanges(changes, self._about)
+        grouped = SampleChanges(changes, self._tracked_facts)
         for fact, node in grouped.gone:
             self._record_absence(t, node, fact)
         for fact, node, text in grouped.texts():

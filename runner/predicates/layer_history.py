@@ -13,7 +13,7 @@ Value = TypeVar("Value")
 _OWN = frozenset(
     {
         *(
-            "_about",
+            "_tracked_facts",
             "_columns",
             "texts",
             "_before_wipe",
@@ -33,7 +33,7 @@ class LayerHistory(FactHistory):
     """The values that ``nodes`` reported. Everything else, such as downtime, is the full history's."""
 
     def __init__(self, full_history: FactHistory, layer: str, nodes: Collection[str]) -> None:
-        super().__init__(full_history._about)
+        super().__init__(full_history._tracked_facts)
         # Remove the attributes that all layers share, so that ``__getattr__`` reads the full history's.
         for name in vars(self).keys() - _OWN:
             delattr(self, name)

@@ -68,12 +68,12 @@ class Probe(Predicate, ActivityFields, name="probe"):
         last, upcoming = replies.around(now)
         timeout_s = _response_timeout_s(last)
         # The network is stable before the faults, so a response from before the hold remains valid.
-        if last is None or (last.asked < view.since and view.phase != "before"):
+        if last is None or (last.requested_at < view.since and view.phase != "before"):
             if now - view.since > EVERY_S + timeout_s:
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         # Look ahead to find the total duration of the call that is pending now.
-        requested_at = min(last.t + EVERY_S, upcoming.asked if upcoming else inf)
+        requested_at = min(last.t + EVERY_S, upcoming.requested_at if upcoming else inf)
         silent_s = (upcoming.t if upcoming else max(now, replies.until)) - requested_at
         if requested_at <= now and silent_s > timeout_s:
             return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
@@ -81,7 +81,7 @@ class Probe(Predicate, ActivityFields, name="probe"):
             return _unanswered(f"probe {name} failed: {last.why or 'no reason is known'}")
         summary = f"{name} returned {shown(last.output)}"
         counterexample = "" if last.met else f"{summary}, not {shown(self.tolerance)}"
-        responses = replies.count(min(view.since, last.asked), now)
+        responses = replies.count(min(view.since, last.requested_at), now)
         return Evidence(
             summary=summary,
             counterexample=counterexample,

@@ -99,7 +99,7 @@ class Snapshot:
     lost_remedy: str = "restore the host and repeat the run"
 
     @cached_property
-    def away(self) -> bool:
+    def has_stopped_nodes(self) -> bool:
         """Whether any node is paused, down or starting."""
         return any(node.status != "running" for node in self.nodes.values())
 

@@ -59,7 +59,7 @@ class View(Instant):
 
     @cached_property
     def _running(self) -> tuple[str, ...]:
-        if not self.now.away:
+        if not self.now.has_stopped_nodes:
             return self.roster.members
         return tuple(n for n in self.roster.members if self.is_running(n))
 

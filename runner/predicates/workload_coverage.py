@@ -162,7 +162,7 @@ def per_fault(unit: str, counts: dict[str, int]) -> list[Coverage]:
 def _outdated_blocks(load: WorkloadHistory, view: View) -> Iterator[str]:
     """Yield the reasons to distrust blocks that were read only once, in journals without a final audit."""
     for reader, t in load.wiped.items():
-        if reader not in load.away and not _has_resynced(load, reader, t, view):
+        if reader not in load.stopped_readers and not _has_resynced(load, reader, t, view):
             yield f"the disk of {reader} was wiped at {view.at(t)}, after it had been read"
     for drop in view.memory.decreases.get("finalized", ()):
         if drop.node in load.readers and drop.t >= load.started_at:

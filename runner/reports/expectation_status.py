@@ -156,7 +156,7 @@ class ExpectationStatus:
             if last_start < first_end:
                 spans = [(last_start, first_end)]
         # Find the agents' change that started each current span; ``done`` is when it was complete.
-        changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)
+        changes = (history.model_timeline.near(start) for start, end in spans if start <= now <= end - EDGE_S)
         return any(change and change.done + delay_s <= now for change in changes)
 
     def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:

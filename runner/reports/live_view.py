@@ -161,9 +161,13 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
 
 def _pending_expectations(scene: RunState, width: int, paint: Paint) -> list[str]:
     """Render the reasons why open expectations do not hold yet."""
-    # ``standing`` has the current status of each expectation; a ``settled`` one can no longer change.
-    unmet = [entry for entry in scene.standing if not entry.get("settled") and entry.get("answer") != "held"]
-    settled = [entry for entry in scene.standing if entry.get("settled")]
+    # A ``settled`` expectation can no longer change.
+    unmet = [
+        entry
+        for entry in scene.expectation_statuses
+        if not entry.get("settled") and entry.get("answer") != "held"
+    ]
+    settled = [entry for entry in scene.expectation_statuses if entry.get("settled")]
     lines = []
     for row in unmet[:MAX_PENDING]:
         time_left = (
@@ -235,9 +239,9 @@ class LiveView:
 
         size = self._console.size
         with self._lock:
-            now = self._narrator.scene.now + (time.monotonic() - self._fed_at)
+            now = self._narrator.run_state.now + (time.monotonic() - self._fed_at)
             lines = frame(
-                self._narrator.scene,
+                self._narrator.run_state,
                 self._recent_lines,
                 now=now,
                 width=min(size.width - 1, 120),

@@ -66,7 +66,7 @@ def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
 class XAxis:
     """The x axis: a coordinate and a label for each parameter value."""
 
-    places: dict[str, float]
+    positions: dict[str, float]
     labels: dict[str, str]
     name: str
     is_number: bool = False
@@ -74,7 +74,7 @@ class XAxis:
     @property
     def gap(self) -> float:
         """The smallest distance between two coordinates."""
-        ordered = sorted(self.places.values())
+        ordered = sorted(self.positions.values())
         return min((right - left for left, right in pairwise(ordered)), default=math.inf)
 
 

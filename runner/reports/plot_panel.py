@@ -169,7 +169,7 @@ def _draw_y_title(drawing: Drawing, title: str, x: float, top: float, bottom: fl
 def _draw_x_axis(drawing: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
     """Draw the x-axis ticks and title, skipping labels that would overlap."""
     next_free_x = -math.inf
-    for text, position in sorted(axis.places.items(), key=lambda pair: pair[1]):
+    for text, position in sorted(axis.positions.items(), key=lambda pair: pair[1]):
         drawing.line(position, bottom, position, bottom + 4)
         if turn:
             drawing.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
@@ -200,7 +200,7 @@ def _draw_series(
     if axis.is_number:
         _connect_medians(drawing, axis, scale, style, cells, x_offset)
     for cell in cells:
-        x = axis.places[cell.at] + x_offset
+        x = axis.positions[cell.at] + x_offset
         _draw_trials(drawing, cell, x, scale, colour, censored_y)
         if cell.has_interval:
             drawing.line(x, height(cell.low), x, height(cell.high), colour, 'stroke-width="1.3"')
@@ -220,8 +220,8 @@ def _connect_medians(
     for cell, next_cell in pairwise(cells):
         if cell.middle is not None and next_cell.middle is not None:
             drawing.line(
-                axis.places[cell.at] + x_offset, scale.at(cell.middle),
-                axis.places[next_cell.at] + x_offset, scale.at(next_cell.middle),
+                axis.positions[cell.at] + x_offset, scale.at(cell.middle),
+                axis.positions[next_cell.at] + x_offset, scale.at(next_cell.middle),
                 COLOURS[style], f'opacity=".6" {dash}',
             )  # fmt: skip
 

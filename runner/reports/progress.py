@@ -62,9 +62,9 @@ class _PendingEvidence:
 
 @dataclass
 class ProgressReporter:
-    """Generates a run's progress lines. ``scene`` exposes the current state to richer views."""
+    """Generates a run's progress lines. ``run_state`` exposes the current state to richer views."""
 
-    scene: RunState = field(default_factory=RunState)
+    run_state: RunState = field(default_factory=RunState)
     _passed: dict[tuple[str, str], bool] = field(default_factory=dict)
     """Monitored pair → whether a heartbeat has ever passed. Otherwise its silence is no evidence."""
     _proofs: list[_PendingEvidence] = field(default_factory=list)
@@ -84,15 +84,15 @@ class ProgressReporter:
 
     def feed(self, event: Event) -> list[ProgressLine]:
         """Process one event and return its progress lines."""
-        self._before = self.scene.cuts
-        self.scene.feed(event)
+        self._before = self.run_state.cuts
+        self.run_state.feed(event)
         handler = getattr(self, f"_on_{event['event']}", None)
         return [] if handler is None else list(handler(event))
 
     def _line(self, text: str, tone: str = "", at: float | None = None) -> ProgressLine:
         """Build a line for the run-clock time ``at`` (default: now)."""
-        run_s = self.scene.now if at is None else at
-        timeline_s = self.scene.timeline(run_s)
+        run_s = self.run_state.now if at is None else at
+        timeline_s = self.run_state.timeline(run_s)
         return ProgressLine(
             run_s if timeline_s is None else timeline_s, clean(text), tone, setup=timeline_s is None
         )
@@ -105,7 +105,7 @@ class ProgressReporter:
             return []
         self._reported["run"] = "told"
         name = event.get("scenario", {}).get("name", "")
-        return [self._line(f"{name}: {self.scene.census()}, seed {event.get('seed')}")]
+        return [self._line(f"{name}: {self.run_state.census()}, seed {event.get('seed')}")]
 
     def _on_started(self, event: Event) -> list[ProgressLine]:
         """Report a node's start: as start-up progress, a join under churn, a restart or an upgrade."""
@@ -113,10 +113,10 @@ class ProgressReporter:
         if self._churns(node) and reason in ("first", "heal"):
             return [self._line(f"{node} joined", "warn")]
         if reason == "first":
-            started, total = len(self.scene.started), len(self.scene.names)
+            started, total = len(self.run_state.started), len(self.run_state.names)
             if started == total:
-                self._quiet_until = self.scene.now + SETUP_EVERY_S
-                waiting = "; waiting for the steady state" if self.scene.zero is None else ""
+                self._quiet_until = self.run_state.now + SETUP_EVERY_S
+                waiting = "; waiting for the steady state" if self.run_state.zero is None else ""
                 return [self._line(f"all {count(total, 'node')} started{waiting}")]
             return self._throttled_line(f"{started} of {total} nodes started")
         version = f"as {event.get('version')}" if reason == "upgrade" else f"again ({reason})"
@@ -125,14 +125,14 @@ class ProgressReporter:
 
     def _churns(self, node: str) -> bool:
         """Return whether a churn step targets the node."""
-        steps = self.scene.steps.values() if self.scene.zero is not None else ()
+        steps = self.run_state.steps.values() if self.run_state.zero is not None else ()
         return any(step.get("kind") == "churn" and node in step.get("targets", ()) for step in steps)
 
     def _on_progress(self, event: Event) -> list[ProgressLine]:
         """Print the engine's progress message, and remember what the steady state still awaits."""
         if event.get("awaited"):
             self._awaited = str(event["awaited"])
-            self._quiet_until = self.scene.now + SETUP_EVERY_S
+            self._quiet_until = self.run_state.now + SETUP_EVERY_S
         return [self._line(str(event.get("text", "")))]
 
     def _on_link(self, event: Event) -> list[ProgressLine]:
@@ -152,17 +152,17 @@ class ProgressReporter:
 
         The first call only starts that wait.
         """
-        if self.scene.now < self._quiet_until:
+        if self.run_state.now < self._quiet_until:
             return []
         is_first_call = self._quiet_until == 0.0
-        self._quiet_until = self.scene.now + SETUP_EVERY_S
+        self._quiet_until = self.run_state.now + SETUP_EVERY_S
         return [] if is_first_call else [self._line(text)]
 
     def _on_steady(self, event: Event) -> list[ProgressLine]:
         """Announce the steady state, with the block interval if one was measured."""
         interval = (event.get("learnt") or {}).get("interval_s")
         interval_text = f" (a block every {format_duration(interval)})" if interval else ""
-        return [self._line(f"steady state: the timeline begins{interval_text}", "good", self.scene.zero)]
+        return [self._line(f"steady state: the timeline begins{interval_text}", "good", self.run_state.zero)]
 
     # --- faults -----------------------------------------------------------------------------------
 
@@ -170,10 +170,10 @@ class ProgressReporter:
         """Report the steps that start or end with a state change, and await evidence for each."""
         # ``asked`` is the time for which the change was scheduled, and ``trial`` names a fault occurrence.
         due = float(event.get("asked", event["t"]))
-        starts = [step for step in self.scene.steps.values() if _is_near(step.get("start"), due)]
+        starts = [step for step in self.run_state.steps.values() if _is_near(step.get("start"), due)]
         ends = [
             step
-            for step in self.scene.steps.values()
+            for step in self.run_state.steps.values()
             if _is_near(step.get("end"), due) and step not in starts
         ]
         # Activities and requests report their own end.
@@ -181,7 +181,8 @@ class ProgressReporter:
         at = float(event.get("at") or due)
         lines = [
             self._line(
-                f"{step['trial']}: {_describe_step(step, self.scene)}{_describe_blocked_ports(step, event)}",
+                f"{step['trial']}: {_describe_step(step, self.run_state)}"
+                f"{_describe_blocked_ports(step, event)}",
                 "warn",
                 at,
             )
@@ -209,7 +210,9 @@ class ProgressReporter:
         for claim in step.get("claims", ()):
             # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
             if claim == "cut":
-                old, new = (self._before, self.scene.cuts) if began else (self.scene.cuts, self._before)
+                old, new = (
+                    (self._before, self.run_state.cuts) if began else (self.run_state.cuts, self._before)
+                )
                 subjects: set[Any] = {
                     pair
                     for pair, passed in self._passed.items()
@@ -235,7 +238,7 @@ class ProgressReporter:
 
     def _still_faulted(self, claim: str, node: str) -> bool:
         """Return whether another fault keeps the node in the same condition."""
-        return self.scene.skewed(node) if claim == "clock" else self.scene.status(node) == claim
+        return self.run_state.skewed(node) if claim == "clock" else self.run_state.status(node) == claim
 
     def _record_evidence(
         self, claim: str, subject: Any, *, began: bool, at: float | None = None
@@ -245,13 +248,13 @@ class ProgressReporter:
         Return a line for each fault whose evidence is now complete. ``_proofs`` has the incomplete ones.
         """
         lines = []
-        self._seen[claim, subject, began] = self.scene.now if at is None else at
+        self._seen[claim, subject, began] = self.run_state.now if at is None else at
         for pending in list(self._proofs):
             if pending.claim != claim or pending.began is not began or subject not in pending.waits:
                 continue
             # ``waits`` holds the pairs or nodes that have yet to confirm the fault or its heal.
             pending.waits.discard(subject)
-            pending.since = max(pending.since, at or self.scene.now)
+            pending.since = max(pending.since, at or self.run_state.now)
             if not pending.waits:
                 self._proofs.remove(pending)
                 lines.append(self._verified_line(pending))
@@ -285,15 +288,15 @@ class ProgressReporter:
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
         """Report the first reachability scan after each state change, if any pairs should be cut."""
-        # ``scene`` is the run's current state, and ``_swept`` the commanded state of the last reported scan.
-        running = [node for node in self.scene.names if self.scene.status(node) == "running"]
-        confirmed, expected = self.scene.cuts.agreement(Cuts.read(event.get("reach")), running)
-        if not expected or self._swept is self.scene.state:
+        # ``_swept`` is the commanded state of the last reported scan.
+        running = [node for node in self.run_state.names if self.run_state.status(node) == "running"]
+        confirmed, expected = self.run_state.cuts.agreement(Cuts.read(event.get("reach")), running)
+        if not expected or self._swept is self.run_state.state:
             return []
-        self._swept = self.scene.state
+        self._swept = self.run_state.state
         # A pair whose heartbeats have never passed looks cut with or without the fault.
         unverifiable = sum(
-            not passed and self.scene.cuts.severs(*pair) for pair, passed in self._passed.items()
+            not passed and self.run_state.cuts.severs(*pair) for pair, passed in self._passed.items()
         )
         if unverifiable and confirmed == expected:
             text = (
@@ -386,27 +389,33 @@ class ProgressReporter:
         """Report what the steady state still lacks; after it, the nodes that stop or resume responding."""
         silent = {
             node
-            for node, answers in self.scene.answers.items()
-            if answers is False and self.scene.status(node) == "running"
+            for node, answers in self.run_state.answers.items()
+            if answers is False and self.run_state.status(node) == "running"
         }
-        if self.scene.zero is None:  # The timeline starts only with the steady state.
+        if self.run_state.zero is None:  # The timeline starts only with the steady state.
             return self._steady_state_lines(silent)
         return self._responsiveness_lines(silent)
 
     def _steady_state_lines(self, silent: set[str]) -> list[ProgressLine]:
         """Report what the steady state still lacks. ``silent`` nodes are running but not responding."""
-        responding = sum(responds is True for responds in self.scene.answers.values())
-        total = len(self.scene.names)
+        responding = sum(responds is True for responds in self.run_state.answers.values())
+        total = len(self.run_state.names)
         first_silent = next(
-            (node for node in self.scene.names if node in silent and self.scene.failure_reasons.get(node)),
+            (
+                node
+                for node in self.run_state.names
+                if node in silent and self.run_state.failure_reasons.get(node)
+            ),
             None,
         )
-        silence = f" ({first_silent}: {self.scene.failure_reasons[first_silent]})" if first_silent else ""
+        silence = f" ({first_silent}: {self.run_state.failure_reasons[first_silent]})" if first_silent else ""
         missing = f"{responding} of {count(total, 'node')} responding{silence}"
         if responding == total and self._awaited:  # the engine announces each new reason
             return []
-        if responding == total and self.scene.standing:
-            unmet_reasons = [str(row["reason"]) for row in self.scene.standing if row["answer"] != "held"]
+        if responding == total and self.run_state.expectation_statuses:
+            unmet_reasons = [
+                str(row["reason"]) for row in self.run_state.expectation_statuses if row["answer"] != "held"
+            ]
             missing = (
                 "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
             )
@@ -418,16 +427,16 @@ class ProgressReporter:
 
     def _responsiveness_lines(self, silent: set[str]) -> list[ProgressLine]:
         """Report the nodes that have stopped or resumed responding. ``silent`` ones do not respond now."""
-        newly_silent = [node for node in self.scene.names if node in silent - self._silent]
+        newly_silent = [node for node in self.run_state.names if node in silent - self._silent]
         recovered = [
             node
-            for node in self.scene.names
-            if node in self._silent - silent and self.scene.answers.get(node)
+            for node in self.run_state.names
+            if node in self._silent - silent and self.run_state.answers.get(node)
         ]
         self._silent = silent
         lines = []
         if newly_silent:
-            reason = self.scene.failure_reasons.get(newly_silent[0])
+            reason = self.run_state.failure_reasons.get(newly_silent[0])
             verb = "is not responding" if len(newly_silent) == 1 else "are not responding"
             lines.append(
                 self._line(f"{format_names(newly_silent)} {verb}{f' ({reason})' if reason else ''}", "warn")

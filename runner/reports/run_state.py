@@ -90,7 +90,7 @@ class RunState:
     failure_reasons: dict[str, str] = field(default_factory=dict)
     facts: dict[str, dict[str, Any]] = field(default_factory=dict)
     overlay: tuple[tuple[str, str], ...] | None = None
-    standing: Sequence[Mapping[str, Any]] = ()
+    expectation_statuses: Sequence[Mapping[str, Any]] = ()
     """The current status of each expectation (see ``expectation_status``)."""
     until: float | None = None
     """The time at which the last known window closes."""
@@ -229,7 +229,7 @@ class RunState:
             self._components = None
 
     def _on_standing(self, event: Event) -> None:
-        self.standing = event.get("expectations", ())
+        self.expectation_statuses = event.get("expectations", ())
         self.until = event.get("until")
 
     def _on_heal(self, event: Event) -> None:

@@ -168,11 +168,11 @@ def _check(
     """
     document = assembly.document
     report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
-    # Positions with a YAML error get no follow-on errors (``settled``), and count as reported (``places``).
+    # Positions with a YAML error get no follow-on errors (``settled``), and count as reported.
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )
-    report.places.update(report.settled)
+    report.positions.update(report.settled)
     if not isinstance(document.data, dict):
         if document.data is not None:
             report.add(
@@ -266,8 +266,8 @@ def _parameter_texts(
     assembly: overrides.Assembly, params: Mapping[str, Any], values: Mapping[str, Any]
 ) -> dict[str, str]:
     """Return the parameters' values as written, before YAML converted them to numbers."""
-    # ``words`` has the source text of the document's scalars. The ``--param`` values in ``params`` win.
-    texts = {name: assembly.document.words.get(("parameters", name)) for name in values}
+    # The ``--param`` values in ``params`` win.
+    texts = {name: assembly.document.scalar_texts.get(("parameters", name)) for name in values}
     return {
         name: text for name, text in {**texts, **params}.items() if name in values and isinstance(text, str)
     }

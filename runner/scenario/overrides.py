@@ -146,14 +146,16 @@ def _graft(document: Document, loc: Loc, inner: Document) -> None:
         parent[loc[-1]] = inner.data
     document.values.update({loc + inner_loc: position for inner_loc, position in inner.values.items()})
     document.keys.update({loc + inner_loc: position for inner_loc, position in inner.keys.items()})
-    document.words.update({loc + inner_loc: source_text for inner_loc, source_text in inner.words.items()})
+    document.scalar_texts.update(
+        {loc + inner_loc: source_text for inner_loc, source_text in inner.scalar_texts.items()}
+    )
     document.cut.update({loc + inner_loc: text for inner_loc, text in inner.cut.items()})
 
 
 def _drop_positions(document: Document, loc: Loc) -> None:
     """Drop the source positions and texts that are recorded at or below ``loc``."""
     depth = len(loc)
-    tables: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.words, document.cut)
+    tables: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.scalar_texts, document.cut)
     for table in tables:
         for path in [recorded for recorded in table if recorded[:depth] == loc]:
             del table[path]

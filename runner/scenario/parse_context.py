@@ -55,7 +55,7 @@ class Context:
     definitions: dict[str, That | None] = field(default_factory=dict)
     """The entries of ``defined`` that have been parsed."""
     mentions: list[Mention] = field(default_factory=list)
-    words: Mapping[Loc, str] = field(default_factory=dict)
+    scalar_texts: Mapping[Loc, str] = field(default_factory=dict)
     cut: Mapping[Loc, str] = field(default_factory=dict)
     facts: frozenset[str] | None = None
     """The available facts, or None if the network's observer is unknown."""
@@ -74,7 +74,7 @@ class Context:
     """The external programs that the scenario runs."""
     step: int = -1
     open_definitions: tuple[str, ...] = ()
-    home: Path = Path()
+    scenario_folder: Path = Path()
     """The scenario file's folder, which differs from ``folder`` if the network is in another file."""
     plugins: PluginUsage = field(default_factory=PluginUsage)
     file_predicates: frozenset[str] = frozenset()

@@ -44,7 +44,7 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
         try:
             if not file.endswith(".py"):
                 raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
-            text = context.plugins.read(_KIND, file, context.home / file)
+            text = context.plugins.read(_KIND, file, context.scenario_folder / file)
             names = _declared_predicates(file, text, [*classes, *context.unavailable, "is", "not"])
             context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.value_position(loc)))
             if allow_exec and text not in _executed:

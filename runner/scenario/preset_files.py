@@ -51,7 +51,9 @@ class PresetFile:
         self.name, self.text = name, text
         self.data: dict[str, Any] = document.data if isinstance(document.data, dict) else {}
         self.report = Report(document.where, found=document.problems)
-        self.context = Context(self.report, faults={}, predicates={}, words=document.words, in_preset=True)
+        self.context = Context(
+            self.report, faults={}, predicates={}, scalar_texts=document.scalar_texts, in_preset=True
+        )
         self.about, self.source = (str(self.data.get(key) or "") for key in ("about", "source"))
         # ``tried`` is the level to which the preset has been tested.
         self.tried = str(self.data.get("tried", "documented"))
@@ -98,7 +100,7 @@ def read_external(
     kind = _KINDS[str(loc[0])]
     try:
         if use.endswith(SUFFIXES):
-            folder = context.folder if loc[0] == "network" else context.home
+            folder = context.folder if loc[0] == "network" else context.scenario_folder
             text = context.plugins.read(kind, use, folder / use)
         # Prefer a stored run's copy to the installed file.
         elif not (text := context.plugins.stored_text(kind, use) or ""):

@@ -49,9 +49,9 @@ class Report:
     where: Callable[[Loc, bool], Position]
     note: Callable[[Loc], str] = lambda loc: ""
     found: list[Problem] = field(default_factory=list)
-    places: set[Position] = field(default_factory=set)
+    positions: set[Position] = field(default_factory=set)
     """The source positions that have problems."""
-    ways: set[Loc] = field(default_factory=set)
+    document_paths: set[Loc] = field(default_factory=set)
     """The document paths that have problems."""
     settled: set[Position] = field(default_factory=set)
     """Positions at which follow-on errors are suppressed."""
@@ -65,9 +65,9 @@ class Report:
             return
         if settle:
             self.settled.add(position)
-        # Index the problem by source position (``places``) and by document path (``ways``).
-        self.places.add(position)
-        self.ways.add(loc)
+        # Index the problem by source position (``positions``) and by document path (``document_paths``).
+        self.positions.add(position)
+        self.document_paths.add(loc)
         # ``note`` returns a hint for the value, such as the parameter that supplied it.
         self.found.append(Problem(position.file, position.line, position.column, message + self.note(loc)))
 
@@ -82,16 +82,16 @@ class Report:
     def found_within(self, loc: Loc) -> bool:
         """Return whether a problem was reported at or below ``loc``.
 
-        ``ways`` has the document paths of all reported problems.
+        ``document_paths`` has the document paths of all reported problems.
         """
-        return any(reported[: len(loc)] == loc for reported in self.ways)
+        return any(reported[: len(loc)] == loc for reported in self.document_paths)
 
     def found_at(self, loc: Loc) -> bool:
         """Return whether a problem was reported for the key or the value at ``loc``.
 
-        ``places`` has the source positions of all reported problems.
+        ``positions`` has the source positions of all reported problems.
         """
-        return not self.places.isdisjoint((self.key_position(loc), self.value_position(loc)))
+        return not self.positions.isdisjoint((self.key_position(loc), self.value_position(loc)))
 
 
 def spelling_hint(word: str, known: Iterable[str]) -> str:

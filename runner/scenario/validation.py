@@ -81,10 +81,10 @@ class Checker:
             faults.fault.catalogue(),
             runner.predicates.predicate.catalogue(),
             defined=define if isinstance(define, dict) else {},
-            words=assembly.document.words,
+            scalar_texts=assembly.document.scalar_texts,
             cut=assembly.document.cut,
             folder=assembly.folder,
-            home=assembly.home,
+            scenario_folder=assembly.home,
             plugins=PluginUsage(origin),
         )
 
@@ -112,7 +112,9 @@ class Checker:
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep: Mapping[str, tuple[str, ...]] = {}
         if not self.origin:  # a run's resolved scenario has one value per parameter
-            sweep = read_sweep(self.data.get("sweep"), self.values, self.assembly.document.words, self.report)
+            sweep = read_sweep(
+                self.data.get("sweep"), self.values, self.assembly.document.scalar_texts, self.report
+            )
         check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)
         check_times(parsed_steps, names, limits, self.context)
@@ -271,7 +273,9 @@ class Checker:
         }
         for key in ("network", "workload"):
             if key in data:
-                data[key] = parameters.with_verbatim_scalars(data[key], (key,), self.assembly.document.words)
+                data[key] = parameters.with_verbatim_scalars(
+                    data[key], (key,), self.assembly.document.scalar_texts
+                )
         resolved = {
             **{section: parameters.escape_dollars(content, (section,)) for section, content in data.items()},
             "name": name,

@@ -27,5 +27,5 @@ def _source_text(value: Any, loc: Loc, context: Context) -> Any:
         return {key: _source_text(item, (*loc, key), context) for key, item in value.items()}
     context.free_text(loc)
     if isinstance(value, bool | int | float):
-        return context.words.get(loc, format_scalar(value))
+        return context.scalar_texts.get(loc, format_scalar(value))
     return value

@@ -248,8 +248,8 @@ def _read_custom_lookup(
 ) -> RequestTemplate | None:
     """Parse a custom ``find`` or ``read``, and check its use of ``$key``, ``$hash`` and ``value``.
 
-    ``key`` is ``find`` or ``read``. ``value.place`` is the JSON path of the expected value, which a lookup by
-    block height cannot have.
+    ``key`` is ``find`` or ``read``. ``value.json_path`` is the JSON path of the expected value, which a
+    lookup by block height cannot have.
     """
     request = parse_request(fields, raw[key], (*loc, key), context)
     if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
@@ -265,7 +265,7 @@ def _read_custom_lookup(
             text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
     value = request.value if request is not None and request.by_height else None
-    if value is not None and (value.place or not re.match(r"\$key(?!_base64|_hex)", value.text)):
+    if value is not None and (value.json_path or not re.match(r"\$key(?!_base64|_hex)", value.text)):
         text = "in blocks, 'value' is the transaction's text from its key on: write $key or $key=$number"
         context.report.add((*loc, key, "value"), text)
     return request

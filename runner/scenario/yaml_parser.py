@@ -39,14 +39,14 @@ class _Loader(yaml.CSafeLoader):
 class Document:
     """Parsed data with source information, indexed by document path.
 
-    ``values`` and ``keys`` hold positions. ``words`` holds the source text of scalars that are not strings.
-    ``cut`` holds the trailing comments of unquoted scalars.
+    ``values`` and ``keys`` hold positions. ``scalar_texts`` holds the source text of scalars that are not
+    strings. ``cut`` holds the trailing comments of unquoted scalars.
     """
 
     data: Any = None
     values: dict[Loc, Position] = field(default_factory=dict)
     keys: dict[Loc, Position] = field(default_factory=dict)
-    words: dict[Loc, str] = field(default_factory=dict)
+    scalar_texts: dict[Loc, str] = field(default_factory=dict)
     cut: dict[Loc, str] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
 
@@ -67,7 +67,7 @@ class _Stop(Exception):
 class _Frame:
     """A list or mapping being built. ``loc`` is None if it is discarded, as for a duplicate key."""
 
-    into: list[Any] | dict[str, Any]
+    collection: list[Any] | dict[str, Any]
     loc: Loc | None
     is_key: bool = False
     key: str | None = None
@@ -77,8 +77,8 @@ class _Frame:
         """Return the document path of the next value in this container; None if it is discarded."""
         if self.loc is None or self.dropped:
             return None
-        # ``into`` is the list or mapping being built, and ``key`` a mapping's current key.
-        return (*self.loc, len(self.into) if isinstance(self.into, list) else self.key or "")
+        # ``collection`` is the list or mapping being built, and ``key`` a mapping's current key.
+        return (*self.loc, len(self.collection) if isinstance(self.collection, list) else self.key or "")
 
 
 def read(text: str | bytes, file: str) -> Document:
@@ -118,7 +118,7 @@ def of_data(data: Any, file: str) -> Document:
         elif isinstance(value, list):
             pending.extend(((*loc, i), value[i]) for i in reversed(range(len(value))))
         elif not isinstance(value, str):
-            document.words[loc] = json.dumps(value)  # stands in for the scalar's source text
+            document.scalar_texts[loc] = json.dumps(value)  # stands in for the scalar's source text
     return document
 
 
@@ -210,7 +210,7 @@ class _Builder:
     def _awaits_key(self) -> bool:
         """Return whether the innermost open container is a mapping whose next item is a key."""
         top = self.stack[-1] if self.stack else None
-        return top is not None and isinstance(top.into, dict) and top.key is None
+        return top is not None and isinstance(top.collection, dict) and top.key is None
 
     def _open_container(self, event: yaml.Event, container: list[Any] | dict[str, Any]) -> None:
         """Start a list or mapping, which is discarded if it stands where a key belongs."""
@@ -242,7 +242,7 @@ class _Builder:
         if loc is None:
             return
         if not isinstance(value, str):
-            self.out.words[loc] = event.value
+            self.out.scalar_texts[loc] = event.value
         if self.comments:  # the file has a '#', which may have cut this scalar short
             end: Any = event.end_mark
             rest = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
@@ -258,7 +258,7 @@ class _Builder:
         if text == "<<":
             self.problem(position, "merge keys (<<) are not supported: write the values out")
             frame.dropped = True
-        elif text in frame.into:  # the mapping being built already has this key
+        elif text in frame.collection:  # the mapping being built already has this key
             first = self.out.keys[loc]
             self.problem(position, f"'{text}' is given twice, first on line {first.line}")
             frame.dropped = True
@@ -287,10 +287,10 @@ class _Builder:
         self.out.values[loc] = position
         if not self.stack:
             self.out.data = value
-        elif isinstance(self.stack[-1].into, list):
-            self.stack[-1].into.append(value)
+        elif isinstance(self.stack[-1].collection, list):
+            self.stack[-1].collection.append(value)
         else:
-            self.stack[-1].into[self.stack[-1].key or ""] = value
+            self.stack[-1].collection[self.stack[-1].key or ""] = value
 
     def _finish_entry(self, frame: _Frame) -> None:
         """Reset a container's state after a value, so that it is ready for its next entry."""

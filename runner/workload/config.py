@@ -25,25 +25,25 @@ REQUEST_VARIABLES = (
 
 @dataclass(frozen=True)
 class SuccessCondition:
-    """A success condition that compares the response's JSON path ``place`` with ``value``.
+    """A success condition that compares the response's JSON path ``json_path`` with ``value``.
 
     A ``value`` of None stands for null or absent.
     """
 
-    place: tuple[str | int, ...]
+    json_path: tuple[str | int, ...]
     op: Literal["==", "!=", ">", ">=", "<", "<="]
     value: int | float | str | bool | None
 
     def __str__(self) -> str:
         shown = self.value if isinstance(self.value, str) else json.dumps(self.value)
-        return f"{'.'.join(map(str, self.place))} {self.op} {shown}"
+        return f"{'.'.join(map(str, self.json_path))} {self.op} {shown}"
 
 
 @dataclass(frozen=True)
 class ExpectedValue:
-    """The text that a lookup must return at the JSON path ``place``; with no path, as its whole response."""
+    """The text that a lookup must return at ``json_path``; with no path, as its whole response."""
 
-    place: tuple[str | int, ...]
+    json_path: tuple[str | int, ...]
     text: str
 
 

@@ -136,7 +136,7 @@ class Stream:
     """The periods in which the load generator was late, as (start, end, maximum delay)."""
     busy: list[tuple[float, float]] = field(default_factory=list)
     """The periods of high CPU pressure on the load generator's host."""
-    heard: float = 0.0
+    last_report_at: float = 0.0
     """The time of the latest report on this stream."""
     served: bytearray = field(default_factory=bytearray)
     """For each 0.1 s slot since the workload started, whether an acknowledgement arrived."""
@@ -302,7 +302,7 @@ class WorkloadHistory:
     """Reader → True if its read-back completed, else False or the reason. None if it never ran."""
     until: float = 0.0
     """The end of the final read-back."""
-    away: frozenset[str] = frozenset()
+    stopped_readers: frozenset[str] = frozenset()
     """Readers that were commanded down or paused at the end of the read-back."""
     wiped: Mapping[str, float] = field(default_factory=dict)
     """Readers whose disk a fault wiped after blocks had been read there, and when."""
@@ -332,7 +332,7 @@ class WorkloadHistory:
     @property
     def running_readers(self) -> list[str]:
         """The nodes that writes are read back from (``find.at``) and that should be running at the end."""
-        return [reader for reader in self.readers if reader not in self.away]
+        return [reader for reader in self.readers if reader not in self.stopped_readers]
 
     def key(self, stream: int, number: int) -> str:
         """Return the key that a request writes."""

@@ -102,9 +102,7 @@ class _Asker:
         return exchange
 
     def _try(self, exchange: Exchange) -> None:
-        status, body, delay_s = self._api.serve(
-            exchange.question.node, exchange.question.data, self._loop.now
-        )
+        status, body, delay_s = self._api.serve(exchange.query.node, exchange.query.data, self._loop.now)
         at = self._loop.now + delay_s
         if body != "timeout":
             fetched = QueryResult(at, status, body.encode()) if status else QueryResult(at, why=body)

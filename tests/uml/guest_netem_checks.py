@@ -123,7 +123,7 @@ class Net:
         lines = run(self.switch, "ip", "-o", "link", "show").splitlines()
         self._links = {x.split(":")[1].split("@")[0].strip(): int(x.split(":")[0]) for x in lines}
         places = {n: SimpleNamespace(is_discovered=False, addresses=(ip,)) for n, ip in ADDRESSES.items()}
-        self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, place=p) for n, p in places.items()}
+        self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in places.items()}
 
     def ends(self, node: Any) -> list[LinkEnd]:
         """The bridge's port to a node."""

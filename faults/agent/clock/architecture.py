@@ -60,14 +60,14 @@ class HookLayout:
 class FunctionHook:
     """The code that hooks a function: entry patch, trampoline, and the stub's new first bytes.
 
-    ``inside`` maps each instruction boundary within the overwritten bytes to the relocated instruction in the
-    blob. None means that a thread at that offset must run past it before patching.
+    ``relocated_boundaries`` maps each instruction boundary within the overwritten bytes to the relocated
+    instruction in the blob. None means that a thread at that offset must run past it before patching.
     """
 
     patch: Patch
     trampoline: bytes
     first: bytes = b""
-    inside: Mapping[int, int | None] = field(default_factory=dict)
+    relocated_boundaries: Mapping[int, int | None] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

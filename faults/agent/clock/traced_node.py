@@ -224,7 +224,8 @@ class TracedNode:
         """
         # Address within the overwritten bytes → offset of its relocated instruction, or None if it has none.
         relocated_offsets = {
-            target.base + old_offset: new_offset for old_offset, new_offset in patch_plan().inside.items()
+            target.base + old_offset: new_offset
+            for old_offset, new_offset in patch_plan().relocated_boundaries.items()
         }
         with StoppedThreads(pid, self.handle_status) as stopped:
             positions = stopped.positions()

@@ -30,8 +30,9 @@ _SAVED = struct.Struct("<II8s")
 class PatchPlan:
     """The injected code and patches for this kernel's vDSO. Offsets are relative to the vDSO image.
 
-    ``inside`` maps each instruction boundary within the overwritten bytes to the relocated instruction in the
-    injected code. None means that a thread at that offset must run past it before patching.
+    ``relocated_boundaries`` maps each instruction boundary within the overwritten bytes to the relocated
+    instruction in the injected code. None means that a thread at that offset must run past it before
+    patching.
     """
 
     image: bytes
@@ -39,7 +40,7 @@ class PatchPlan:
     blob: bytes
     symbols: Mapping[str, int]
     patches: tuple[Patch, ...]
-    inside: dict[int, int | None]
+    relocated_boundaries: dict[int, int | None]
 
 
 @functools.cache
@@ -70,7 +71,7 @@ def patch_plan() -> PatchPlan:
         hook = architecture.enter(
             image, HookLayout(entry, size, blob_offset + stub, blob_offset + trampoline, function.call)
         )
-        relocated_offsets.update(hook.inside)
+        relocated_offsets.update(hook.relocated_boundaries)
         blob[trampoline : trampoline + len(hook.trampoline)] = hook.trampoline
         blob[stub : stub + len(hook.first)] = hook.first
         patches.append(hook.patch)

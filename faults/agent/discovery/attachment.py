@@ -75,7 +75,7 @@ class AttachedNodes:
 
     def places(self) -> list[NodeLocation]:
         """Return the locations of all discovered nodes."""
-        return [_location(node) for node in self._nodes.all.values() if node.place.is_discovered]
+        return [_location(node) for node in self._nodes.all.values() if node.location.is_discovered]
 
     def in_host_namespace(self, place: NodeLocation) -> bool:
         """Return whether a node is in the agent's or host's network namespace, which outlives it."""
@@ -115,18 +115,18 @@ class AttachedNodes:
     def _mark_shared(self, nodes: Iterable[Node]) -> bool:
         """Mark each node whose namespace the host or another node uses; return whether any mark changed.
 
-        Only discovered nodes are considered. One that has no namespace now (``away``) is
+        Only discovered nodes are considered. One that has no namespace now is
         marked as not shared, which does not count as a change.
         """
-        locations = [_location(node) for node in nodes if node.place.is_discovered]
+        locations = [_location(node) for node in nodes if node.location.is_discovered]
         nodes_per_namespace: dict[int, int] = {}
         for location in locations:
             nodes_per_namespace[location.inode] = nodes_per_namespace.get(location.inode, 0) + 1
         changed = False
         for location in locations:
             shared = location.inode in self._host_namespaces or nodes_per_namespace[location.inode] > 1
-            changed = changed or (shared != location.shared and not location.away)
-            location.shared = shared and not location.away
+            changed = changed or (shared != location.shared and not location.has_no_namespace)
+            location.shared = shared and not location.has_no_namespace
         return changed
 
     def _parse_node(self, raw: Mapping[str, Any], taken_names: set[str]) -> Node:
@@ -255,8 +255,8 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _location(node: Node) -> NodeLocation:
     """Return a discovered node's location, with its narrower type."""
-    assert isinstance(node.place, NodeLocation)
-    return node.place
+    assert isinstance(node.location, NodeLocation)
+    return node.location
 
 
 def _own_namespaces() -> set[int]:

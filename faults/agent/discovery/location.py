@@ -124,7 +124,7 @@ class NodeLocation:
         return {"group": self.group, "sandbox": self.sandbox.pid if self.sandbox else 0}
 
     @property
-    def away(self) -> bool:
+    def has_no_namespace(self) -> bool:
         """Whether the node has no namespace now."""
         return self.namespace == _NO_NAMESPACE
 

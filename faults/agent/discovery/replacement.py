@@ -20,7 +20,7 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
     """
     if node.replacement is not None:
         return True
-    version = node.want.version or node.spec.version
+    version = node.desired.version or node.spec.version
     needs_new_container = node.absent or node.wipe_due is not None or version != node.version
     if not node.spec.replaceable or not needs_new_container:
         return False

@@ -1,6 +1,6 @@
 """Restarting discovered nodes through a host command or their own supervisor.
 
-A node's ``awaited`` callback receives the new pid when ``Nodes.watch_main`` sees the process, or the reason
+A node's ``on_external_start`` receives the new pid when ``Nodes.watch_main`` sees the process, or the reason
 why it did not start. Another command stops a supervisor from restarting a node that must stay down. Commands
 for one node run in sequence, and those that have become obsolete are skipped.
 """
@@ -45,7 +45,7 @@ def run_restart_command(
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
 
-    ``awaited`` receives (pid, error). It is stored in ``node.awaited`` for as long as this start is pending.
+    ``awaited`` receives (pid, error). It is stored in ``node.on_external_start`` during this start.
     With ``delegate``, the runner performs the start instead of the command.
     """
     # ``start_if_stopped`` sets these two when it queues the command.
@@ -55,8 +55,8 @@ def run_restart_command(
 
     def finish(error: str, error_type: type[str] = str) -> None:
         """Fail the start, unless the wait has already ended."""
-        if node.awaited is awaited:
-            node.awaited = None
+        if node.on_external_start is awaited:
+            node.on_external_start = None
             awaited(None, error_type(f"{node.name} was not restarted: {error}"))
 
     def await_process() -> None:
@@ -109,13 +109,16 @@ def run_restart_command(
         return True
 
     def report_if_pending() -> None:
-        if overdue and node.awaited is awaited:
+        if overdue and node.on_external_start is awaited:
             overdue()
 
     start_command = QueuedCommand(
-        argv=node.spec.back, wanted=lambda: node.awaited is awaited, ended=on_command_ended, delegate=delegate
+        argv=node.spec.back,
+        wanted=lambda: node.on_external_start is awaited,
+        ended=on_command_ended,
+        delegate=delegate,
     )
-    node.awaited = awaited
+    node.on_external_start = awaited
     overdue_timer = loop.after(_OVERDUE_S, report_if_pending)
     if node.spec.state:
         _poll_state(loop, node, awaited, start_if_stopped, delay_s=0.0)
@@ -131,7 +134,7 @@ def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorSt
     """
     if state.status not in ("exited", "restarting") or node.pid is not None or node.must_stop:
         return False
-    node.awaited = None
+    node.on_external_start = None
     crashed(state.code)
     return True
 
@@ -141,15 +144,15 @@ def _poll_state(
 ) -> None:
     """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends.
 
-    The wait has ended once ``node.awaited`` is no longer the callback ``awaited``.
+    The wait has ended once ``node.on_external_start`` is no longer the callback ``awaited``.
     """
 
     def on_state(state: SupervisorState) -> None:
-        if node.awaited is awaited and not handle(state):
+        if node.on_external_start is awaited and not handle(state):
             next_delay_s = min(max(2 * delay_s, _POLL_S), _MAX_POLL_S)
             _poll_state(loop, node, awaited, handle, next_delay_s)
 
-    loop.after(delay_s, partial(read_state, loop, node, on_state, lambda: node.awaited is awaited))
+    loop.after(delay_s, partial(read_state, loop, node, on_state, lambda: node.on_external_start is awaited))
 
 
 def read_state(
@@ -183,7 +186,7 @@ def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) ->
 
     if node.spec.down:
         stop_command = QueuedCommand(
-            argv=node.spec.down, wanted=lambda: node.want.status == DOWN, ended=on_command_ended
+            argv=node.spec.down, wanted=lambda: node.desired.status == DOWN, ended=on_command_ended
         )
         _enqueue(loop, node, stop_command)
 
@@ -194,15 +197,15 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
     A late restart is better than two instances. To allow for backoff, the timeout is 1 s plus twice the
     supervisor's last delay, up to ``_APPEAR_TIMEOUT_S``.
 
-    ``seen`` is the callback for the new process, and stays in ``node.awaited`` during the wait.
+    ``seen`` is the callback for the new process, and stays in ``node.on_external_start`` during the wait.
     """
 
     def on_timeout() -> None:
-        if node.awaited is seen:
-            node.awaited = None
+        if node.on_external_start is seen:
+            node.on_external_start = None
             otherwise()
 
-    node.awaited = seen
+    node.on_external_start = seen
     last_restart_delay_s = node.supervisor_s or 0.0
     loop.after(min(_SUPERVISOR_S + 2 * last_restart_delay_s, _APPEAR_TIMEOUT_S), on_timeout)
 
@@ -261,11 +264,11 @@ def is_stopping(node: Node) -> bool:
 
 
 def finish_wait(node: Node, pid: int | None) -> None:
-    """Pass a started node's new pid to its waiting callback (``node.awaited``); None cancels the wait.
+    """Pass a started node's new pid to its waiting callback; None cancels the wait.
 
     A process is ignored while the ``down`` command is running: that command will stop it, and the node would
     stay down permanently.
     """
-    if node.awaited and (pid is None or not is_stopping(node)):
-        awaited, node.awaited = node.awaited, None
+    if node.on_external_start and (pid is None or not is_stopping(node)):
+        awaited, node.on_external_start = node.on_external_start, None
         awaited(pid, None)

@@ -92,8 +92,7 @@ class NodeTracker:
                 continue
             self._clocks.leave(node)
             self._nodes.leave(node)
-            # A location is ``away`` while it has no network namespace.
-            if not location.away:
+            if not location.has_no_namespace:
                 released.append(node)
             location.reset(description)
             node.known = {}
@@ -101,7 +100,7 @@ class NodeTracker:
             if node.restart_record:  # an open undo record for a kill must use the new description
                 node.restart_record.follow()
         self.poll()
-        absent = [node for node in released if node.place.away]
+        absent = [node for node in released if node.location.has_no_namespace]
         if absent:
             self._timeline.follow_locations()
             self.moved()
@@ -153,7 +152,7 @@ class NodeTracker:
     def _any_down(self) -> bool:
         """Return whether a discovered node is down or being replaced; its supervisor may restart it."""
         return any(
-            node.place.is_discovered and (node.want.status == DOWN or node.replacement)
+            node.location.is_discovered and (node.desired.status == DOWN or node.replacement)
             for node in self._nodes.all.values()
         )
 
@@ -163,7 +162,7 @@ class NodeTracker:
         Active faults are reapplied as needed. The callback ``moved`` runs if a location has changed, or the
         processes of a node in a shared namespace have.
         """
-        nodes = [polled for polled in self._nodes.all.values() if polled.place.is_discovered]
+        nodes = [polled for polled in self._nodes.all.values() if polled.location.is_discovered]
         changes = {polled.name: change for polled in nodes if (change := self._check_location(polled))}
         if self._attached.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
@@ -182,7 +181,7 @@ class NodeTracker:
 
         The monitor process needs these pids to attribute connections to such nodes.
         """
-        return [node.known for node in nodes if node.place.shared]
+        return [node.known for node in nodes if node.location.shared]
 
     # --- namespaces and addresses
 
@@ -207,7 +206,9 @@ class NodeTracker:
         addresses_changed = location.refresh_addresses()
         if moved:
             reason = (
-                "it has left its network namespace" if location.away else "it is in another network namespace"
+                "it has left its network namespace"
+                if location.has_no_namespace
+                else "it is in another network namespace"
             )
             return _Change(reason, moved=True)
         if addresses_changed:
@@ -224,7 +225,7 @@ class NodeTracker:
         """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
         location = _location(node)
         # Do nothing if it is already released, if the agent starts the node in it, or if it has processes.
-        if location.away or node.forked or self._nodes.members([node])[node.name]:
+        if location.has_no_namespace or node.forked or self._nodes.members([node])[node.name]:
             return False
         if self._attached.in_host_namespace(location) or location.is_bind_mounted():
             return False
@@ -331,7 +332,7 @@ class NodeTracker:
 
         # Kill or pause the new processes, unless the node is already being signalled or started.
         is_busy = node.task is not None or node.starting
-        if node.want.status in (DOWN, PAUSED) and new_members and not is_busy:
+        if node.desired.status in (DOWN, PAUSED) and new_members and not is_busy:
             pending += 1
             self._nodes.reapply_status(node, unfaulted_since, step_done)
         # Apply any clock skew to the new processes.
@@ -369,11 +370,11 @@ def describe(nodes: Nodes, chosen: list[Node]) -> Mapping[str, object]:
     members = nodes.members(chosen)
     return {
         node.name: {
-            "addresses": list(node.place.addresses),
+            "addresses": list(node.location.addresses),
             "pids": sorted(member.pid for member in members[node.name]),
-            "netns": node.place.inode,
+            "netns": node.location.inode,
             **_log_field(node),
-            "shared": node.place.shared,
+            "shared": node.location.shared,
             "since": min((round(start_time(member), 6) for member in members[node.name]), default=None),
         }
         for node in chosen
@@ -391,8 +392,8 @@ def _ignore_move() -> None:
 
 def _location(node: Node) -> NodeLocation:
     """Return a discovered node's location, with its narrower type."""
-    assert isinstance(node.place, NodeLocation)
-    return node.place
+    assert isinstance(node.location, NodeLocation)
+    return node.location
 
 
 def _main_process(node: Node, members: list[Member], candidate: Member | None) -> Member | None:

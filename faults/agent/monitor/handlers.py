@@ -153,7 +153,7 @@ class Monitor:
         ]
         routes = read_routes(request.fields.get("routes"))
         request.ok({"pairs": self._heartbeats.watch(pairs, hz, tolerances, mark, ports, routes)})
-        self._scanner.patience = tolerances
+        self._scanner.tolerances = tolerances
         self._observer.is_quiet = False
 
     def _do_processes(self, request: Request) -> None:

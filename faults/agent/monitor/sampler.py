@@ -84,7 +84,7 @@ class _Target:
         is_in_flight = self.exchange is not None
         if is_in_flight or now < self.due_at - every / 2:
             return None
-        query = entry.question
+        query = entry.query
         # A query by block height needs a new height, and its previous outcome must have been reported.
         if entry.by_height:
             if self.next_height_query is None or self.outcome is not None:

@@ -39,7 +39,7 @@ class _Process:
     pid: int
     pidfd: int
     parent: int
-    born: float
+    started_at: float
     main: bool
     executable: str = ""
     command: str = ""
@@ -84,13 +84,13 @@ class _Tree:
         running_programs = [other for other in self.processes.values() if other.is_program]
         return Exit(
             code,
-            lived_s=now() - ended.born - ended.paused_s,
+            lived_s=now() - ended.started_at - ended.paused_s,
             listened=ended.listens,
             # A forked worker has its parent's command line.
             known=ended.command in self.commands
             and all(other.command != ended.command for other in running_programs),
             node_listens=self.listens,
-            early=all(ended.born - other.born < _TOGETHER_S for other in running_programs),
+            early=all(ended.started_at - other.started_at < _TOGETHER_S for other in running_programs),
             alone=all(
                 self.descends(other, ended) or self.descends(ended, other) for other in running_programs
             ),
@@ -160,12 +160,12 @@ class CrashWatch:
             node = tree.node
             if node.pid is not None:
                 self._watch(node, node.pid)
-            if node.want.status == PAUSED:
+            if node.desired.status == PAUSED:
                 for process in tree.processes.values():
                     process.paused_s += scanned_at - self._scanned_at
             # The program does not count as missing while the node is down, being terminated, or paused.
             stopped = (
-                node.must_stop or node.is_exit_expected or node.pid is None or node.want.status == PAUSED
+                node.must_stop or node.is_exit_expected or node.pid is None or node.desired.status == PAUSED
             )
             if stopped or any(watched.is_program for watched in tree.processes.values()):
                 tree.program_seen = scanned_at
@@ -186,7 +186,7 @@ class CrashWatch:
         """Yield the known processes of attached nodes, and the new processes of local nodes."""
         node_by_inode = {}
         for node in self._nodes.values():
-            location = node.place
+            location = node.location
             if isinstance(location, NodeLocation):
                 yield from (
                     (node, known_pid)
@@ -217,7 +217,7 @@ class CrashWatch:
         tree = self._trees.setdefault(node.name, _Tree(node, program_seen=now()))
         tree.node = node  # a node that returns from another host is a new object
         process = tree.processes[pid] = _Process(
-            pid, pidfd, parent=member.parent, born=start_time(member), main=pid == node.pid
+            pid, pidfd, parent=member.parent, started_at=start_time(member), main=pid == node.pid
         )
         process.executable, process.command = process_info.executable(pid), command_line(pid)
         self._loop.when_readable(pidfd, partial(self._on_exit, tree, process))
@@ -225,7 +225,7 @@ class CrashWatch:
     def _inspect(self, tree: _Tree, process: _Process) -> None:
         """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
         # The next inspection follows after a quarter of the process's age, up to a maximum.
-        process.inspect_at = now() + min((now() - process.born) / 4, _SLOWEST_INSPECTION_S)
+        process.inspect_at = now() + min((now() - process.started_at) / 4, _SLOWEST_INSPECTION_S)
         process.main |= process.pid == tree.node.pid
         process.executable = process_info.executable(process.pid) or process.executable
         process.command = command_line(process.pid) or process.command

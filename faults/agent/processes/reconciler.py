@@ -88,7 +88,7 @@ class Nodes:
     @property
     def places(self) -> dict[str, Location]:
         """The locations of all nodes, including nodes on other hosts."""
-        return {**self.peers, **{name: node.place for name, node in self.all.items()}}
+        return {**self.peers, **{name: node.location for name, node in self.all.items()}}
 
     def members(self, nodes: Iterable[Node]) -> dict[str, list[Member]]:
         """Return the live processes of each node, sharing the scan of /proc between nodes.
@@ -98,7 +98,7 @@ class Nodes:
         """
         chosen = list(nodes)
         shared_locations = {node.name: location for node in chosen if (location := _shared_location(node))}
-        inodes = [node.place.inode for node in chosen if node.name not in shared_locations]
+        inodes = [node.location.inode for node in chosen if node.name not in shared_locations]
         members_by_inode = members(inodes, self._excluded) if inodes else {}
         process_table = cache(partial(all_processes, self._excluded))
         listed_members = {
@@ -108,7 +108,7 @@ class Nodes:
         return {
             node.name: listed_members[node.name]
             if node.name in listed_members
-            else members_by_inode[node.place.inode]
+            else members_by_inode[node.location.inode]
             for node in chosen
         }
 
@@ -118,7 +118,7 @@ class Nodes:
 
     def is_new(self, node: Node, member: Member) -> bool:
         """Return whether a process of an attached node has appeared since the last scan."""
-        is_attached = node.place.is_discovered
+        is_attached = node.location.is_discovered
         # ``known`` maps the pids of the last scan to their start times.
         return is_attached and node.known.get(member.pid) != member.started
 
@@ -142,7 +142,7 @@ class Nodes:
             callback(name, None, text)
         elif node.must_stop:
             callback(name, None, None)
-        elif _is_running(node) or node.starting or node.awaited:
+        elif _is_running(node) or node.starting or node.on_external_start:
             callback(name, node.pid, f"{name} is already running")
         elif self.storage.is_busy(name):
             self.storage.when_idle(
@@ -231,8 +231,8 @@ class Nodes:
         # The exit is expected if the node must already be down or is being terminated.
         node.is_exit_expected = node.must_stop
         node.started_at = now()
-        if isinstance(node.place, NodeLocation):
-            node.place.record_start(pid)
+        if isinstance(node.location, NodeLocation):
+            node.location.record_start(pid)
         if node.spec.spawner is None:
             self._loop.when_readable(pidfd, partial(self._reap_main, node, pid))
 
@@ -334,13 +334,13 @@ class Nodes:
         """
         changed_count = 0
         for node in self.all.values():
-            new, old = wanted.get(node.name, _RUNNING), node.want
+            new, old = wanted.get(node.name, _RUNNING), node.desired
             # A node that a crash point has paused stays paused, unless it must go down.
             if node.name in self.suspended and new.status != DOWN:
                 new = new._replace(status=PAUSED)
             if new == old:
                 continue
-            node.want = new
+            node.desired = new
             # Queue the new disk operations. If the node is already down, they can run at once.
             self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
             if old.status == DOWN and node.task is None:
@@ -373,14 +373,14 @@ class Nodes:
     def suspend(self, node: Node) -> None:
         """Pause a node outside the schedule. SIGSTOP reaches all its processes before this returns."""
         self.suspended.add(node.name)
-        node.want = node.want._replace(status=PAUSED)
+        node.desired = node.desired._replace(status=PAUSED)
         task = self._pause_task(node, now())
         self._begin_task(node, task)
         task.step(self.members([node])[node.name], now())
 
     def _change_status(self, node: Node, old_status: str, since: float) -> None:
         """Start the task that takes a node from its previous status to the desired one."""
-        new_status = node.want.status
+        new_status = node.desired.status
         node.down_reported = False
         if isinstance(node.task, TerminateTask):
             self._escalate_to_kill(node, node.task)
@@ -397,24 +397,24 @@ class Nodes:
     def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
         """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
         # Only a ``down`` status with a signal other than SIGKILL lets a graceful termination continue.
-        if node.want.status != DOWN or signal_number(node.want.signal) == signal.SIGKILL:
+        if node.desired.status != DOWN or signal_number(node.desired.signal) == signal.SIGKILL:
             task.number = signal.SIGKILL
 
     def _down_task(self, node: Node, since: float) -> TerminateTask:
         """Create the task that terminates a node for a ``down`` condition."""
-        signum = signal_number(node.want.signal)
-        on_down = partial(self._on_down, node, node.want.wipe)
+        signum = signal_number(node.desired.signal)
+        on_down = partial(self._on_down, node, node.desired.wipe)
         return TerminateTask(since, on_down, signum, force_at=now() + _ESCALATE_S)
 
     def _on_down(self, node: Node, wipe_requested: bool, task: Task) -> None:
         """Run a terminated node's disk operations and report it as down, then restart it or keep it down."""
         self.storage.perform(node)
-        if wipe_requested or node.want.wipe:
+        if wipe_requested or node.desired.wipe:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
         node.down_reported = True
         # ``leaked_s`` is how long after the scheduled time the last process ended.
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
-        if node.want.status != DOWN:
+        if node.desired.status != DOWN:
             self._bring_up(node, "heal")
         else:
             # The node's stop command, if it has one, keeps a supervisor from restarting it.
@@ -423,7 +423,7 @@ class Nodes:
 
     def _bring_up(self, node: Node, reason: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
-        is_attached = node.place.is_discovered
+        is_attached = node.location.is_discovered
         # An attached node that the agent has no command to start can only be restarted externally.
         needs_supervisor = is_attached and not node.startable
         # Leave a node alone if it was never started or was stopped for good.
@@ -440,11 +440,10 @@ class Nodes:
         if is_attached and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
             on_appeared(node.pid, None)  # the supervisor has already restarted it
         elif node.spec.supervised:
-            # ``awaited`` is called when the node's new process appears.
-            node.awaited = on_appeared
+            node.on_external_start = on_appeared
             self._emit("awaited", node=node.name, why=reason)
         elif needs_supervisor:
-            node.awaited = on_appeared
+            node.on_external_start = on_appeared
         elif supervised:
             await_supervisor(self._loop, node, on_appeared, partial(self.start, node.name, reason))
         else:
@@ -455,7 +454,7 @@ class Nodes:
 
         ``done`` receives the seconds from ``since`` to completion.
         """
-        if node.want.status == DOWN:
+        if node.desired.status == DOWN:
             task: Task = self._down_task(node, since)
         else:
             task = self._pause_task(node, since)
@@ -476,12 +475,12 @@ class Nodes:
 
         def has_pending_operation(node: Node) -> bool:
             """Return whether the agent is still signalling or starting a node."""
-            # ``awaited`` is set until a restarted node's process appears. A restart that only a supervisor
+            # The callback is set until a restarted node's process appears. A restart that only a supervisor
             # can perform (not ``startable``) does not need the agent.
-            awaits_agent_restart = node.awaited is not None and node.startable
+            awaits_agent_restart = node.on_external_start is not None and node.startable
             return node.task is not None or node.starting or awaits_agent_restart
 
-        attached_nodes = [node for node in self.all.values() if node.place.is_discovered]
+        attached_nodes = [node for node in self.all.values() if node.location.is_discovered]
         busy = any(has_pending_operation(node) for node in attached_nodes)
         if busy and patience_s > 0:
             self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
@@ -532,7 +531,7 @@ class Nodes:
         self.storage.perform(node)
         if wipes:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
-            if node.place.is_discovered and self.members([node])[node.name]:
+            if node.location.is_discovered and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
                 retry = partial(self._restart_after_stop, reason, node, wipes)
@@ -614,8 +613,8 @@ class Nodes:
             if task is None:
                 continue
             is_done = task.step(members_by_node[node.name], scanned_at)
-            if isinstance(task, TerminateTask) and isinstance(node.place, NodeLocation):
-                self._report_containers(node.name, node.place, task)
+            if isinstance(task, TerminateTask) and isinstance(node.location, NodeLocation):
+                self._report_containers(node.name, node.location, task)
             if not is_done:
                 continue
             # ``latest`` is set if the task spares newer processes, which may include a new main process.
@@ -629,7 +628,7 @@ class Nodes:
             self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts
             task.done(task)
             # A ``down`` condition that began during this task still has to be applied.
-            if node.task is None and node.want.status == DOWN and not node.down_reported:
+            if node.task is None and node.desired.status == DOWN and not node.down_reported:
                 self._begin_task(node, self._down_task(node, task.since))
         if self._check_timer is None and any(candidate.task for candidate in self.all.values()):
             self._check_timer = self._loop.after(self._poll_s, self._step_tasks)
@@ -650,7 +649,7 @@ def _shared_location(node: Node) -> NodeLocation | None:
 
     That is so if the namespace is ``shared``, or if the node is a container or pod (``contained``).
     """
-    location = node.place
+    location = node.location
     if isinstance(location, NodeLocation) and (location.shared or location.contained):
         return location
     return None

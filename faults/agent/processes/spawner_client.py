@@ -80,11 +80,11 @@ class Spawner:
             "name": node.name,
             "log": spec.log,
             "data": spec.data,
-            "address": node.place.address,
+            "address": node.location.address,
             "config": node.program().config,
         }
         self._pending_forks[node.name] = (write_fd, forked)
-        self._unsent.append((json.dumps(request).encode() + b"\n", node.place.namespace, read_fd))
+        self._unsent.append((json.dumps(request).encode() + b"\n", node.location.namespace, read_fd))
         self._send()
 
     def _send(self) -> None:

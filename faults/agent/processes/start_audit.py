@@ -71,7 +71,7 @@ class StartAudit:
     def attached(self, node: Node) -> None:
         """Read the initial value of a node's restart counter, if it has one."""
         # Only a systemd unit or a container found by name has a counter, which ``spec.state`` prints.
-        location = node.place
+        location = node.location
         if (
             isinstance(location, NodeLocation)
             and node.spec.state
@@ -81,7 +81,7 @@ class StartAudit:
 
     def stopping(self, node: Node) -> None:
         """Begin to watch for a node's restart. Call this before its processes are signalled."""
-        is_attached = node.place.is_discovered
+        is_attached = node.location.is_discovered
         # ``spec.state`` is the host command that prints the supervisor's view of the node.
         is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
         if not is_attached or is_audited_by_runner or node.name in self._restarts:
@@ -102,7 +102,7 @@ class StartAudit:
     def _poll(self, restart: _Restart) -> None:
         """Wait until the node runs again or is detached. If it runs, look for failed starts in between."""
         node = restart.node
-        restart.was_down |= node.want.status == DOWN
+        restart.was_down |= node.desired.status == DOWN
         is_attached = node.start_requested and self._nodes.get(node.name) is node
         old_pid = restart.lineage[0] if restart.lineage else None
         has_new_process = node.pid is not None and node.pid != old_pid
@@ -246,7 +246,7 @@ def _may_be_node(child: _Child) -> bool:
 
 def _is_container_id(node: Node) -> bool:
     """Return whether the node is found by container ID or pod UID, rather than by a container's name."""
-    return isinstance(node.place, NodeLocation) and node.place.contained and not node.place.named
+    return isinstance(node.location, NodeLocation) and node.location.contained and not node.location.named
 
 
 def _rebase_restart_counter(node: Node, pid: int | None, state: SupervisorState) -> None:

@@ -97,7 +97,7 @@ class Starter:
         if not program.run:
             ready(node, None, f"{spec.name} has no command line")
             return
-        paused = node.want.status == PAUSED
+        paused = node.desired.status == PAUSED
         # An attached node keeps its original user. A wiped one gets its set-up files back before exec.
         try:
             child = spawn(
@@ -105,7 +105,7 @@ class Starter:
                 env=program.env,
                 cwd=spec.cwd,
                 stdio=Stdio(stdout=spec.log, stderr=spec.log),
-                namespace=node.place.namespace,
+                namespace=node.location.namespace,
                 held=paused or self._holder.holds(spec.name),
                 identity=node.restart_record.identity if node.restart_record else None,
                 first=partial(_restore_files, spec) if node.needs_setup_files else None,
@@ -213,7 +213,7 @@ class Starter:
     def _is_inside(self, node: Node, pid: int) -> bool:
         """Return whether a forked process has entered the node's network namespace, or is gone."""
         try:
-            return node.pid != pid or os.stat(f"/proc/{pid}/ns/net").st_ino == node.place.inode
+            return node.pid != pid or os.stat(f"/proc/{pid}/ns/net").st_ino == node.location.inode
         except OSError:
             return True
 
@@ -223,7 +223,7 @@ class Starter:
         If the start was cancelled, only close the pipe, which makes the process exit.
         """
         if not node.must_stop and node.pid == pid and node.pidfd is not None:
-            if node.want.status == PAUSED:
+            if node.desired.status == PAUSED:
                 self._pause_before_exec(node, node.pidfd)
             with contextlib.suppress(BrokenPipeError):
                 os.write(gate, b"g")

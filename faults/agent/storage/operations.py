@@ -42,7 +42,7 @@ def check_operations(node: Node, operations: Iterable[Operation]) -> None:
             isinstance(operation["count"], int) and operation["count"] > 0
         ):
             raise ValueError(f"'count' must be a positive integer, not {operation['count']!r}")
-        if node.place.is_discovered or not node.spec.data:
+        if node.location.is_discovered or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
         # A ``slow`` disk is ext4 on a loop device, as opposed to a tmpfs.
         if operation["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):

@@ -94,7 +94,7 @@ class BlockSource:
         """Send the query for a height or hash, and pass the classified reply to ``done`` on a later tick."""
         query, sent_at = entry.of(height_or_hash), monotonic()
         if isinstance(query, HttpQuery):
-            query = replace(query, most=_MAX_BLOCK_BYTES)
+            query = replace(query, max_response_bytes=_MAX_BLOCK_BYTES)
 
         def on_response(result: QueryResult) -> None:
             self._exchange = None

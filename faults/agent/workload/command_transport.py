@@ -45,7 +45,7 @@ class CommandTransport:
         """
         template, random_word = self._command, self._random_words.of(*asked)
         _, request_number = asked
-        argv = tuple(substitute(text, key, request_number, random_word) for text in template.words)
+        argv = tuple(substitute(text, key, request_number, random_word) for text in template.argv)
         self._waiting.append((asked, NodeCommand(template.node, argv, template.env, template.cwd), until))
         self._start_queued()
 

@@ -65,7 +65,7 @@ class ProgramTransport:
         node = str(described["node"])
         command = read_command(node, {**described, "command": described["program"]})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
-        self._command = NodeCommand(node, command.words, env, command.cwd)
+        self._command = NodeCommand(node, command.argv, env, command.cwd)
         self._loop, self._nodes, self._random_words, self._done = loop, nodes, words, done
         self._compare = compare
         """Checks the value after ``found``; None for a program that sends."""
@@ -95,7 +95,7 @@ class ProgramTransport:
             for fd in (self._stdin_fd, out_fd, err_fd):
                 os.close(fd)
             reason = getattr(error, "strerror", None) or error
-            self._failure = ClientFailure(f"{self._command.words[0]} cannot be run: {reason}")
+            self._failure = ClientFailure(f"{self._command.argv[0]} cannot be run: {reason}")
             self._schedule_restart()
             return
         finally:

@@ -85,9 +85,11 @@ class HttpRegisters:
                 # The key length is unused: ``Template.filled`` computes Content-Length for each request.
                 template = Template(str(described["node"]), request, key_length=0, words=factory.words)
                 answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
-                max_connections = max(2, factory.most // 3)  # the three pools share the transport's limit
+                max_connections = max(
+                    2, factory.max_response_bytes // 3
+                )  # the three pools share the transport's limit
                 pool = Pool(
-                    factory.loop, factory.nodes, template.question, max_connections, answered, self._failed
+                    factory.loop, factory.nodes, template.query, max_connections, answered, self._failed
                 )
                 self._routes[kind] = template, pool
 

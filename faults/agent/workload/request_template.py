@@ -61,8 +61,8 @@ class Template:
             if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
                 described["headers"] = {**headers, "Content-Type": "application/json"}
             described["body"] = text
-        self.question: HttpQuery = read_request(node, described, most=None)
-        data = self.question.data
+        self.query: HttpQuery = read_request(node, described, most=None)
+        data = self.query.data
         self._head_length = data.index(b"\r\n\r\n") + 4
         self._placeholders = tuple(_PLACEHOLDER.findall(data.decode()))
         self._key_length, self._words = key_length, words
@@ -79,7 +79,7 @@ class Template:
             "key_hex": 2 * self._key_length,
         }
         value_lengths |= {"word": _WORD_LENGTH, "number": digits}
-        data = self.question.data
+        data = self.query.data
         body = data[self._head_length :].decode()
         body_length = len(_PLACEHOLDER.sub("", body).encode()) + sum(
             value_lengths[name] for name in _PLACEHOLDER.findall(body)
@@ -94,7 +94,7 @@ class Template:
 
     def filled(self, fill: Callable[[str], str]) -> bytes:
         """Return the serialized request, with ``fill`` substituting the variables of its head and body."""
-        parts = self.question.data[: self._head_length], self.question.data[self._head_length :]
+        parts = self.query.data[: self._head_length], self.query.data[self._head_length :]
         head, body = (fill(part.decode()).replace(DOLLAR, "$").encode() for part in parts)
         return _CONTENT_LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
 

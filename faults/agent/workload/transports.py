@@ -42,13 +42,13 @@ class Transport(Protocol):
 
 @dataclass(frozen=True)
 class TransportFactory:
-    """Transport factory. ``most`` is the connection limit of each transport."""
+    """Transport factory. ``max_response_bytes`` is the connection limit of each transport."""
 
     loop: MonitorLoop
     nodes: WatchedNodes
     words: RandomWords
     prefix: str
-    most: int
+    max_response_bytes: int
 
     def fill(self, key: Key, text: str) -> str:
         """Substitute a request's ``$key``, ``$word`` and ``$number`` in a text."""
@@ -94,7 +94,7 @@ class HttpTransport:
             done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
 
         self._pool = Pool(
-            factory.loop, factory.nodes, template.question, factory.most, on_response, on_failure
+            factory.loop, factory.nodes, template.query, factory.max_response_bytes, on_response, on_failure
         )
         self._request, self._ask = template.request, self._pool.ask
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close

@@ -81,7 +81,7 @@ class _Task:
     trial: GateTrial
     series: Series
     out: Path
-    words: Sequence[str]
+    arguments: Sequence[str]
     run: str
 
 
@@ -363,7 +363,7 @@ def _serialize_task(task: _Task) -> str:
     )
     if loaded.scenario is None:
         raise ValueError(str(loaded.problems[0]))
-    return serialize_trial(loaded.scenario, ["--quiet", *task.words], uploads.pack(loaded.scenario))
+    return serialize_trial(loaded.scenario, ["--quiet", *task.arguments], uploads.pack(loaded.scenario))
 
 
 def _not_started(task: _Task, reason: str) -> ProcessExit[Key]:

@@ -23,9 +23,9 @@ class Counterexample:
     file: Path
     timeline: Sequence[Mapping[str, Any]]
     reason: str
-    broke: int
-    tried: int
-    """The number of confirmation runs; ``broke`` counts those that reproduced the failure."""
+    reproductions: int
+    confirmation_runs: int
+    """The number of confirmation runs; ``reproductions`` counts those that reproduced the failure."""
     hazards: tuple[str, ...] = ()
     """Labels of its faults that a system need not survive."""
     after_s: float = 0.0
@@ -49,7 +49,9 @@ class Counterexample:
     def status(self) -> str:
         """The reproduction rate, and any faults beyond the fault model."""
         text = (
-            f"reproduced in {self.broke} of {self.tried} reruns" if self.tried else "not shrunk or confirmed"
+            f"reproduced in {self.reproductions} of {self.confirmation_runs} reruns"
+            if self.confirmation_runs
+            else "not shrunk or confirmed"
         )
         return text + (f"; beyond the usual fault model: {', '.join(self.hazards)}" if self.hazards else "")
 
@@ -59,7 +61,7 @@ class Counterexample:
             "file": str(self.file),
             "timeline": self.timeline,
             "reason": self.reason,
-            "confirmed": {"broke": self.broke, "tried": self.tried},
+            "confirmed": {"broke": self.reproductions, "tried": self.confirmation_runs},
             "beyond_fault_model": list(self.hazards),
             "found_after_s": round(self.after_s, 1),
             "duplicates": self.duplicates,

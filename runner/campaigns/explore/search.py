@@ -133,7 +133,7 @@ class Search(TrialRunner):
 
     def _ends_search(self, finding: Counterexample) -> bool:
         """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
-        is_reproduced = bool(finding.broke)
+        is_reproduced = bool(finding.reproductions)
         return is_reproduced and not (finding.hazards and self.space.defaults)
 
     def _next_failure(
@@ -154,7 +154,7 @@ class Search(TrialRunner):
 
         with closing(self._run_schedules(chain(simulated_failures, schedules()))) as trials:
             for trial in trials:
-                rounds_reached = len(rounds_of(trial.ran))
+                rounds_reached = len(rounds_of(trial.executed_schedule))
                 if trial.schedule in unfinished:
                     unfinished.remove(trial.schedule)
                     queue.put_back(rounds_of(trial.schedule)[rounds_reached:])
@@ -174,10 +174,10 @@ class Search(TrialRunner):
     def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
         """Rerun a failed recovery without the unverified faults, and return a violated trial if any."""
         self.note("the network did not recover, but some faults were unverified; retrying without them")
-        last_round = rounds_of(trial.ran)[-1]
+        last_round = rounds_of(trial.executed_schedule)[-1]
         variants = (
             self._verified_steps(trial, last_round),
-            self._verified_steps(trial, trial.ran),
+            self._verified_steps(trial, trial.executed_schedule),
             in_rounds([last_round]),
         )
         candidates = (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
@@ -222,7 +222,7 @@ class Search(TrialRunner):
 
     def _faults_by_round(self, trial: Trial) -> list[list[FaultVerdict]]:
         """Return the faults of each schedule that a trial ran."""
-        names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
+        names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.executed_schedule)]
         return [
             [fault for fault in trial.faults if fault.name.partition(".")[0] in names]
             for names in names_by_round
@@ -243,7 +243,7 @@ class Search(TrialRunner):
                 self.note(
                     f"{node} had not caught up after schedule {index + 1}; rerunning up to that schedule"
                 )
-                self._reruns.append(in_rounds(rounds_of(trial.ran)[: index + 1]))
+                self._reruns.append(in_rounds(rounds_of(trial.executed_schedule)[: index + 1]))
 
     def _take_reruns(self) -> Iterator[Schedule]:
         """Yield and remove the queued reruns."""
@@ -252,13 +252,14 @@ class Search(TrialRunner):
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
-        self._failures[failure.ran] = failure
-        counterexample = self._finding(failure.ran, broke=0, tried=0, after_s=self._clock.now())
+        self._failures[failure.executed_schedule] = failure
+        counterexample = self._finding(failure.executed_schedule, broke=0, tried=0, after_s=self._clock.now())
         earlier_findings = self.findings
         self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
-        # Skip a duplicate, unless the earlier finding was rerun (``tried``) and never reproduced (``broke``).
+        # Skip a duplicate, unless the earlier finding was rerun and never reproduced.
         if any(
-            (finding.broke or not finding.tried) and self._is_duplicate(finding, counterexample)
+            (finding.reproductions or not finding.confirmation_runs)
+            and self._is_duplicate(finding, counterexample)
             for finding in earlier_findings
         ):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
@@ -286,9 +287,9 @@ class Search(TrialRunner):
         """
         is_data_violation = failure.violation and any(cause.key for cause in failure.violation.causes)
         suspects = (
-            rounds_of(failure.ran)[-1]
+            rounds_of(failure.executed_schedule)[-1]
             if failure.result.ended in ("violated", "abort") and not is_data_violation
-            else failure.ran
+            else failure.executed_schedule
         )
         steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
         self._outcomes.clear()
@@ -310,7 +311,7 @@ class Search(TrialRunner):
         """
         self._outcomes.clear()
         self._must_not_recover = failure.recovered is False
-        original = failure.ran
+        original = failure.executed_schedule
         rounds = [in_rounds([steps]) for steps in rounds_of(original)]
         # First try one round alone: the one in which a write was lost (``failure.suspect``), or the last.
         # A failure to recover belongs to the last round.
@@ -359,10 +360,12 @@ class Search(TrialRunner):
                 # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
                 is_other_bug = self._must_not_recover and trial.recovered
                 failed = trial.failed and not is_other_bug
-                self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
+                self._outcomes[repr(self.space.timeline(trial.schedule))] = (
+                    trial.executed_schedule if failed else None
+                )
                 if failed:
-                    self._failures[trial.ran] = trial
-                    return trial.ran
+                    self._failures[trial.executed_schedule] = trial
+                    return trial.executed_schedule
         return None
 
     def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
@@ -403,15 +406,15 @@ class Search(TrialRunner):
         duplicate = next(
             (finding for finding in earlier if self._is_duplicate(finding, counterexample)), None
         )
-        if duplicate:  # keep the one that was reproduced more often (``broke``)
+        if duplicate:  # keep the one that was reproduced more often
             counterexample = replace(
-                counterexample if counterexample.broke > duplicate.broke else duplicate,
+                counterexample if counterexample.reproductions > duplicate.reproductions else duplicate,
                 duplicates=duplicate.duplicates + 1,
             )
         # Rank reproduced findings first, then those within the fault model, then the earliest.
         ranked = sorted(
             [*(finding for finding in earlier if finding is not duplicate), counterexample],
-            key=lambda finding: (not finding.broke, bool(finding.hazards), finding.after_s),
+            key=lambda finding: (not finding.reproductions, bool(finding.hazards), finding.after_s),
         )
         for stale in self.findings[len(ranked) :]:
             stale.file.unlink(missing_ok=True)

@@ -21,10 +21,10 @@ MIN_VERIFIED = 0.8
 
 @dataclass(frozen=True)
 class SearchTally:
-    """Trials by outcome. ``doubt``, if set, says why a search without findings is inconclusive."""
+    """Trials by outcome. ``inconclusive_reason`` applies only to a search without findings."""
 
     outcomes: dict[str, int]
-    doubt: str
+    inconclusive_reason: str
 
     def __str__(self) -> str:
         return ", ".join(f"{count} {name}" for name, count in self.outcomes.items() if count) or "no trials"

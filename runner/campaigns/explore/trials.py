@@ -54,10 +54,10 @@ class SearchError(Exception):
 
 @dataclass(frozen=True)
 class Trial:
-    """A finished trial. ``ran`` has the rounds of ``schedule`` that it reached, with their victims."""
+    """A finished trial. ``executed_schedule`` has the rounds that it reached, with their victims."""
 
     schedule: Schedule
-    ran: Schedule
+    executed_schedule: Schedule
     result: Result
     verdict: Verdict | None = None
     unsupported: Mapping[int, str] = field(default_factory=dict)
@@ -134,7 +134,7 @@ class TrialRunner:
     folder: Path
     seed: int
     parallel: int = 1
-    words: Sequence[str] = ()
+    arguments: Sequence[str] = ()
     reset: Reset | None = None
     note: Callable[[str], None] = lambda text: None
     processes: Callable[[], Processes[Any]] = Processes
@@ -154,7 +154,12 @@ class TrialRunner:
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
         """Run schedules and yield results as they finish. Closing the generator cancels running trials."""
         pool = self._pool
-        pool.parallel, pool.reset, pool.words, pool.note = self.parallel, self.reset, self.words, self.note
+        pool.parallel, pool.reset, pool.arguments, pool.note = (
+            self.parallel,
+            self.reset,
+            self.arguments,
+            self.note,
+        )
         with self.processes() as pool.processes:
             self._is_stopped = lambda: bool(pool.processes.stopped)
             try:
@@ -244,7 +249,7 @@ class TrialRunner:
             self._check_inputs(result)
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:
             if unsupported := self._unsupported(schedule, ended.unsupported):
-                return Trial(schedule, ran=(), result=result, unsupported=unsupported)
+                return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}

@@ -426,7 +426,7 @@ class _Reader:
         """Format a value as a command-line argument. A scalar keeps its source text (``words``), if known."""
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)
-        return self._document.words.get(loc) or format_scalar(value)
+        return self._document.scalar_texts.get(loc) or format_scalar(value)
 
 
 def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Series]:

@@ -50,7 +50,7 @@ def _from_json(data: Mapping[str, Any]) -> HistoryEntry:
 
 
 class History:
-    """One network's trial folder, locked with flock. ``past`` lists the finished trials."""
+    """One network's trial folder, locked with flock. ``past_trials`` lists the finished trials."""
 
     def __init__(self, path: Path, network: str) -> None:
         """Open or create the history. Raises HistoryError."""
@@ -61,13 +61,13 @@ class History:
             self.trials.mkdir(parents=True, exist_ok=True)
             self._lines: IO[bytes] = self.file.open("a+b")
             self._acquire_lock()
-            self.past = self._read()
+            self.past_trials = self._read()
         except OSError as error:
             raise HistoryError(f"{error.filename or path}: cannot be used: {error.strerror}") from None
 
     def add(self, past: HistoryEntry) -> None:
         """Append a trial and fsync the file. Raises HistoryError."""
-        self.past.append(past)
+        self.past_trials.append(past)
         line = json.dumps(to_json(past, self.network), ensure_ascii=False, allow_nan=False)
         try:
             self._lines.write(line.encode() + b"\n")
@@ -78,7 +78,7 @@ class History:
 
     def unlisted(self) -> list[Path]:
         """Return the run folders that are missing from the history file, oldest first."""
-        listed = {past.result.run for past in self.past}
+        listed = {past.result.run for past in self.past_trials}
         return sorted(path for path in self.trials.glob("*/") if path.name not in listed)
 
     def close(self) -> None:

@@ -85,11 +85,11 @@ class WatchScheduler:
         """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
         with locked(self._history.path, self._note) as lock, self._open_processes() as processes:
             processes.inherited = (lock,)
-            pool = TrialPool(processes, words=self._arguments, note=self._note)
+            pool = TrialPool(processes, arguments=self._arguments, note=self._note)
             self._recover()
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
-                now, past = self._now(), self._history.past
+                now, past = self._now(), self._history.past_trials
                 self.spent = next(filter(None, (budget.spent(past, now) for budget in self._budgets)), "")
                 if self.spent:
                     return
@@ -116,7 +116,7 @@ class WatchScheduler:
         """Add the trials that a killed watch did not list. Cancelled trials run again instead."""
         for folder in self._history.unlisted():
             run = RunDirectory(folder)
-            trial = next_trial(list(self._series.values()), self._history.past)
+            trial = next_trial(list(self._series.values()), self._history.past_trials)
             result = read_result(trial, folder, message=LOST)
             if result.counts or (run.has_journal and result.ended != "interrupt"):
                 # Estimate the trial's end from the modification time of what it wrote last.
@@ -145,7 +145,7 @@ class WatchScheduler:
         if series not in self._inputs:
             runs = [
                 entry.result.run
-                for entry in self._history.past
+                for entry in self._history.past_trials
                 if entry.result.counts and entry.result.trial.series == series
             ]
             self._inputs[series] = trial_identity.of_run(self._history.trials / runs[-1]) if runs else current
@@ -199,7 +199,7 @@ class WatchScheduler:
 
     def _record_trial(self, entry: HistoryEntry) -> None:
         """Add a trial to the history, and report when the network becomes unhealthy or recovers."""
-        was_unhealthy = bool(self._history.past) and self._history.past[-1].result.unhealthy
+        was_unhealthy = bool(self._history.past_trials) and self._history.past_trials[-1].result.unhealthy
         entry = replace(entry, changes=self._changes(entry.result))
         self._history.add(entry)
         self._on_trial(entry)
@@ -215,13 +215,13 @@ class WatchScheduler:
 
     def _refuse_full_disk(self) -> None:
         """Raise HistoryError if the disk is full, so that the network is not blamed for it."""
-        if is_full(self._history.trials, self._history.past):
+        if is_full(self._history.trials, self._history.past_trials):
             raise HistoryError(f"{self._history.trials}: not enough disk space for another trial")
 
     def _apply_retention(self) -> None:
         """Apply the retention policy to old trials."""
         try:
-            apply_retention(self._history.trials, self._history.past, self._retention, self._now())
+            apply_retention(self._history.trials, self._history.past_trials, self._retention, self._now())
         except OSError as error:
             self._note(f"{error.filename}: old trials could not be compressed or deleted: {error.strerror}")
 

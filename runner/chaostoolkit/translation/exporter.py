@@ -47,7 +47,7 @@ def export(scenario: Scenario) -> ExportResult:
         "description": scenario.about or DEFAULT_DESCRIPTION,
         "tags": ["seatrial"],
         "runtime": {"rollbacks": {"strategy": "always"}},
-        **exporter.around,
+        **exporter.shared_sections,
         "controls": [exporter.control(), *scenario.chaostoolkit.controls],
         "steady-state-hypothesis": {
             "title": f"What {scenario.name} expects",
@@ -89,7 +89,7 @@ class _Export:
 
     scenario: Scenario
     left_out: list[Omission] = field(default_factory=list)
-    around: dict[str, Any] = field(init=False)
+    shared_sections: dict[str, Any] = field(init=False)
     """The configuration and secrets, if any."""
     third_party_steps: frozenset[str] = field(init=False)
     """The steps that are Chaos Toolkit activities."""
@@ -103,7 +103,7 @@ class _Export:
         toolkit_section = self.scenario.resolved.get("chaostoolkit") or {}
         configuration = {**self._parameters(), **toolkit_section.get("configuration", {})}
         context = {"configuration": configuration, "secrets": toolkit_section.get("secrets")}
-        self.around = {key: value for key, value in context.items() if value}
+        self.shared_sections = {key: value for key, value in context.items() if value}
         self.third_party_steps = frozenset(
             step.name for step in self.scenario.timeline if step.fault.toolkit_activity()
         )
@@ -132,13 +132,14 @@ class _Export:
     def control(self) -> dict[str, Any]:
         """Build the control, which holds the resolved scenario without timeline or expectations.
 
-        ``self.around`` holds the configuration and secrets, which the scenario's Chaos Toolkit probes need.
+        ``self.shared_sections`` holds the configuration and secrets, which the scenario's Chaos Toolkit
+        probes need.
         """
         excluded = ("timeline", "expect", "about", "chaostoolkit", "resolved")
         embedded = {k: v for k, v in self.resolved.items() if k not in excluded}
         providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
-        if self.around and providers:
-            embedded["chaostoolkit"] = self.around
+        if self.shared_sections and providers:
+            embedded["chaostoolkit"] = self.shared_sections
         folder = self.scenario.folder
         is_local = (
             _local_module_path(probe_provider["module"], folder)
@@ -259,12 +260,14 @@ class _Export:
             self.omit(f"module '{provider['module']}' of {label}", why)
 
     def _escape_dollars(self, arguments: Any) -> Any:
-        """Escape ``$`` if there are configuration or secrets (``around``), which enable substitution."""
+        """Escape ``$`` if there are configuration or secrets, which enable substitution."""
         if isinstance(arguments, Mapping):
             return {k: self._escape_dollars(v) for k, v in arguments.items()}
         if isinstance(arguments, list):
             return [self._escape_dollars(v) for v in arguments]
-        return arguments.replace("$", "$$") if self.around and isinstance(arguments, str) else arguments
+        return (
+            arguments.replace("$", "$$") if self.shared_sections and isinstance(arguments, str) else arguments
+        )
 
 
 def _local_module_path(module: str, folder: str) -> str:

@@ -39,7 +39,7 @@ def run_all(
     template = template or TrialRequest(scenario="", out=str(options.out), options=options.engine)
     waiting = list(range(len(files)))
     with Processes[GateTrial](heard, side_by_side=True) as processes:
-        pool = TrialPool(processes, jobs, words=extra, note=console.note)
+        pool = TrialPool(processes, jobs, arguments=extra, note=console.note)
         # After a signal or a failure of the pool, only wait for the trials that are running.
         while pool.is_busy or (waiting and not (processes.stopped or pool.failure)):
             for index in list(waiting):

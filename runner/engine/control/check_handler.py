@@ -21,7 +21,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     Journal the request, and reply with a scenario that contains only this expectation. Raises RequestRefused
     if the timeline is not running, the run lacks the data, or the name is taken.
     """
-    if live.over or live.clock.zero is None:
+    if live.has_ended or live.clock.zero is None:
         raise RequestRefused(live.why or "the run is not in progress")
     plan = live.scheduler.plan
     expectation = {**message["expect"], **_phase(plan, live.clock.timeline())}

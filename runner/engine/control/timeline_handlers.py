@@ -48,7 +48,7 @@ class TimelineContext(Timeline, Protocol):
         """The scenario's expectations."""
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the run has ended; its network may still be there."""
 
     @property
@@ -137,7 +137,7 @@ class TimelineRequests:
         """
         live = self._live
         name = str(message.get("step"))
-        was_over = live.over  # on a kept network, steps start although the run is over
+        was_over = live.has_ended  # on a kept network, steps start although the run is over
 
         def try_reply() -> bool:
             history, plan = live.watch.history, live.scheduler.plan
@@ -150,11 +150,11 @@ class TimelineRequests:
                 None,
             )
             # The step is active once the agents have reported a state change at its start time.
-            change = history.line.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
+            change = history.model_timeline.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
             if occurrence is not None and change is not None:
                 reply(journal_entries.fault_started_reply(occurrence, change, live.clock))
                 return True
-            if live.over and not was_over:
+            if live.has_ended and not was_over:
                 raise RequestRefused(f"the run was over before '{name}' began: {live.why or 'it was ended'}")
             if reason := live.triggers.abandon_reason(name):
                 raise RequestRefused(reason)
@@ -245,7 +245,7 @@ class TimelineRequests:
             history = live.watch.history
             ends = [end for name in ended_names if (end := history.occurrences[name].end) is not None]
             # A fault has ended once the agents have reported a state change at its end time.
-            if all(history.line.near(end, TIME_TOLERANCE_S) for end in ends):
+            if all(history.model_timeline.near(end, TIME_TOLERANCE_S) for end in ends):
                 reply({"healed": ended_names})
                 return True
             return False
@@ -269,7 +269,7 @@ class TimelineRequests:
         )
         now = self._now()
         # A kept network outlives its run, so only an externally controlled run is over for its client.
-        is_over = live.over and live.run_control.is_externally_controlled
+        is_over = live.has_ended and live.run_control.is_externally_controlled
         closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
         reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
 
@@ -399,7 +399,7 @@ class TimelineRequests:
             )
         interrupt_reason = str(message.get("why") or "")
         failure_reasons = "; ".join(map(str, message.get("failed") or ()))
-        if not live.over:
+        if not live.has_ended:
             scenario = edits.with_actual_durations(live.scheduler.plan)
             added_expectations = message.get("expect") or ()
             live.scenario_to_judge = edits.with_expectations(
@@ -435,7 +435,7 @@ class TimelineRequests:
         self._live.run_control.defer_reply(try_reply_or_refuse)
 
     def _refuse_if_over(self) -> None:
-        if self._live.over:
+        if self._live.has_ended:
             raise RequestRefused(self._live.why or "the run is over")
 
     def _now(self) -> float:

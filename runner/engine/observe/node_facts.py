@@ -77,7 +77,7 @@ class QueryState:
     _logged: dict[str, float] = field(default_factory=dict)
     """When each fact was logged."""
     _body: str = ""
-    _awaited: int = 0
+    _unanswered_samples: int = 0
     """Number of consecutive samples without a response."""
     _read: _ParsedResponse | None = None
     """The last parsed response."""
@@ -101,7 +101,7 @@ class QueryState:
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
             return self._on_missed_poll()
-        self._awaited = 0
+        self._unanswered_samples = 0
         self.has_completed = True
         # A response that is older than the sample carries its own send time, which the journal must state.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
@@ -218,12 +218,12 @@ class QueryState:
         At first the facts are only marked as older than the sample. After too many such samples in a row they
         expire; otherwise a hung node's old facts would count until the query timed out.
         """
-        self._awaited += 1
+        self._unanswered_samples += 1
         # Queries by height are sent only on demand, so they never expire. A query that has failed or never
         # responded keeps its status.
         if self.definition.is_by_height or not (self.has_completed and self.is_responsive):
             return False
-        if self._awaited >= self.max_missed_samples:
+        if self._unanswered_samples >= self.max_missed_samples:
             self._set_status(None, NO_RESPONSE_YET)
             return True
         has_changed = not self.predates_sample

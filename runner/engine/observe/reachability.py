@@ -117,7 +117,7 @@ class ReachabilityMonitor:
         self._expected_cut: list[Pair | Probe] = []
         self._is_slow = False
         self._checked_occurrences: set[str] = set()
-        self.beats: dict[Pair, bool] = {}
+        self.heartbeats: dict[Pair, bool] = {}
         self.changed_at = float("-inf")
         """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
 
@@ -191,7 +191,7 @@ class ReachabilityMonitor:
 
     def set_quiet(self, quiet: bool) -> None:
         """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""
-        slow = quiet and self.scans_every_sample and all(self.beats.values())
+        slow = quiet and self.scans_every_sample and all(self.heartbeats.values())
         if slow != self._is_slow:
             with suppress(LinkError):  # the next call tries again
                 self._link.request("silence", eye=True, cut=self._expected_cut, slow=slow, within_s=2)
@@ -208,7 +208,7 @@ class ReachabilityMonitor:
         ``through`` is whether the pair's heartbeats pass, and ``since`` when that changed.
         """
         pair = (event["pair"][0], event["pair"][1])
-        self.beats[pair] = event["through"]
+        self.heartbeats[pair] = event["through"]
         self.changed_at = max(self.changed_at, event["since"])
         since = self._clock.from_monotonic(event["since"])
         origin = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})

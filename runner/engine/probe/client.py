@@ -51,6 +51,6 @@ class ProbeClient:
         """Process queued events and renew the lease; raise NetworkError if the run has ended."""
         live = self.live
         live.process_events(0)
-        if live.stop.is_requested or live.agent_lost or live.over:
+        if live.stop.is_requested or live.agent_lost or live.has_ended:
             raise NetworkError(live.stop.why or live.agent_events.loss_reason or live.why)
         live.if_reachable(live.lease.renew_if_due)

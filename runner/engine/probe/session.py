@@ -99,7 +99,7 @@ def _probe_live(
         try:
             progress(f"{scenario.name}: waiting for the nodes")
             live.bring_up()
-            if live.over:
+            if live.has_ended:
                 raise NetworkError(live.why)
             result.exchanges.extend(_exchanges(ProbeClient(live), scenario, nodes, wait_s, progress))
             result.exit_code = (

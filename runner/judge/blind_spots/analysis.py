@@ -217,7 +217,7 @@ class Analysis:
         return layers.exempt("" if defect == "lost_connections" else "height")
 
     def _is_running(self, node: str, onset: Onset) -> bool:
-        return self._index.line.status(onset.at, node) == "running"
+        return self._index.model_timeline.status(onset.at, node) == "running"
 
     def _remedy(self, defect: Defect, latest: Attempt) -> str:
         """Return the remedy for a missed defect, based on its latest missed onset."""

@@ -165,7 +165,7 @@ def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
 def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     last = min(index.healing, max(index.samples, default=0.0))
-    started = {event["node"] for event in index.life if event["event"] == "started"}
+    started = {event["node"] for event in index.lifecycle_events if event["event"] == "started"}
     # A node also counts as started if any of its process samples shows a process.
     started |= {
         node
@@ -173,4 +173,4 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
         if any(sample.state != "none" for sample in samples)
     }
     names = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
-    return [node for node in names if index.line.status(last, node) == "running"]
+    return [node for node in names if index.model_timeline.status(last, node) == "running"]

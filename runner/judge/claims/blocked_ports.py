@@ -132,9 +132,9 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
 def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
     """Yield the port probes between the fault's nodes whose port is blocked at the time ``middle``."""
     for (a, b, port, label), beats in index.port_beats.items():
-        if {a, b} & occurrence.touched and _is_closed(index, (a, b), port, middle):
+        if {a, b} & occurrence.involved_nodes and _is_closed(index, (a, b), port, middle):
             name = f"{a}→{b}"
-            ordinary = Heartbeats(index, name, (a, b), index.beats.get((a, b), ()), lambda _: False)
+            ordinary = Heartbeats(index, name, (a, b), index.heartbeats.get((a, b), ()), lambda _: False)
             drops = partial(_drops, index, (a, b), port)
             # The label ends with the probed side: "to" for the destination port, "from" for the source port.
             side = label.split()[-1]
@@ -145,13 +145,13 @@ def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Itera
 
 def _is_closed(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
     """Check whether the model blocks this port between the pair at ``t``."""
-    closed = PortCut.between(index.line.state(t), *pair)
+    closed = PortCut.between(index.model_timeline.state(t), *pair)
     return closed is not None and port in closed.ports
 
 
 def _drops(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
     """Check whether the model blocks the port, or the whole link, at ``t``."""
-    return index.line.is_cut(t, *pair) or _is_closed(index, pair, port, t)
+    return index.model_timeline.is_cut(t, *pair) or _is_closed(index, pair, port, t)
 
 
 def _excluded_probes(
@@ -189,10 +189,10 @@ def _unverified_port(
     Each port needs a dropped probe for each pair of blocks: as both destination and source port if both sides
     have the port.
     """
-    state = index.line.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
+    state = index.model_timeline.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
     blocks = [frozenset(members) for members in state["blocks"]]
     for i, j, ports in state[PortCut.pairs]:
-        if not (blocks[i] | blocks[j]) & occurrence.touched:
+        if not (blocks[i] | blocks[j]) & occurrence.involved_nodes:
             continue
         tested, blocked = (
             {

@@ -33,7 +33,7 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     evidence: list[Evidence] = []
     confirmed_at: dict[str, float] = {}
     for t, node, pid, offset, error_ns, reason in _measurements(index, interval.start - TOLERANCE_S, end):
-        if node not in nodes or index.line.status(t, node) == "down":
+        if node not in nodes or index.model_timeline.status(t, node) == "down":
             continue
         allowed_offsets, drift_ns = _expected(index, node, t)
         if offset is None:
@@ -83,17 +83,20 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
 def _changes(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the fault changes a node's modeled clock at any time from ``start`` to ``end``."""
-    change = index.line.near(start)
+    change = index.model_timeline.near(start)
     if change is None:
         return True  # The fault never started, which is reported separately.
-    states = (index.line.state(start - 0.01), change.state)
+    states = (index.model_timeline.state(start - 0.01), change.state)
     before, after = (state.get("clocks", {}).get(node) or {} for state in states)
     return ClockCondition.read(after).differs(ClockCondition.read(before), start, end)
 
 
 def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(change.status().get(node) == "down" for change in index.line.between(start + 0.01, end - 0.01))
+    return all(
+        change.status().get(node) == "down"
+        for change in index.model_timeline.between(start + 0.01, end - 0.01)
+    )
 
 
 def _is_expected(offset_ns: float, allowed_offsets: Sequence[float], tolerance_ns: float) -> bool:
@@ -125,7 +128,8 @@ def _measurements(
             requested_at = float(event.get("asked", t))
             for node, rows in (event.get("nodes") or {}).items():
                 conditions = [
-                    state.get("clocks", {}).get(node) for state in index.line.states(requested_at, t)
+                    state.get("clocks", {}).get(node)
+                    for state in index.model_timeline.states(requested_at, t)
                 ]
                 if any(condition != conditions[0] for condition in conditions):
                     continue  # The request spans a clock change, so the expected offset is ambiguous.
@@ -140,7 +144,7 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
 
     ``AGE_S`` is how old a measurement may be when it is reported. The first offset is the nominal one.
     """
-    data = index.line.state(t).get("clocks", {}).get(node)
+    data = index.model_timeline.state(t).get("clocks", {}).get(node)
     if not data:
         return [0.0], 0.0
     condition = ClockCondition.read(data)
@@ -166,7 +170,7 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
         if event["event"] != "clock" or node not in nodes or t < end - 0.01 or node in restored_at:
             continue
         # If another clock fault is still active, the offsets must match that one.
-        if index.line.state(t).get("clocks", {}).get(node):
+        if index.model_timeline.state(t).get("clocks", {}).get(node):
             expected, drift_ns = _expected(index, node, t)
             is_restored = all(
                 _is_expected(offset, expected, TOLERANCE_NS + drift_ns)
@@ -185,7 +189,7 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
         if (
             node not in restored_at
             and node not in problems
-            and index.line.status(end + TOLERANCE_S, node) == "down"
+            and index.model_timeline.status(end + TOLERANCE_S, node) == "down"
         ):
             restored_at[node] = end
     if problems:
@@ -215,7 +219,7 @@ def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict
 
 def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
     """Check whether a node has a clock fault at ``t``, or one whose removal may still be in progress."""
-    changes = index.line.changes[: index.line.index(t) + 1]
+    changes = index.model_timeline.changes[: index.model_timeline.index(t) + 1]
     # A change is applied between ``at`` and ``done``, and sets the clocks last. So the skew of an earlier
     # state can persist for as long as the latest change took to apply.
     latest_duration_s = [change.done - change.at for change in changes[-1:]]
@@ -223,7 +227,7 @@ def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
     unfinished_ages_s = [t - change.at for change in changes if change.done >= t]
     lookback_s = max(latest_duration_s + unfinished_ages_s, default=0.0)
     since = t - TOLERANCE_S - lookback_s
-    return any(state.get("clocks", {}).get(node) for state in index.line.states(since, t))
+    return any(state.get("clocks", {}).get(node) for state in index.model_timeline.states(since, t))
 
 
 def _seconds(ns: float) -> str:

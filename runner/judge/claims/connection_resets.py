@@ -86,7 +86,7 @@ def _concerns(pairs: object, occurrence: Occurrence) -> bool:
     """Check whether a reset concerns the fault occurrence's nodes. A reset without pairs matches all."""
     if not isinstance(pairs, list) or not pairs:
         return True
-    return any({str(a), str(b)} <= occurrence.touched for a, b in pairs)
+    return any({str(a), str(b)} <= occurrence.involved_nodes for a, b in pairs)
 
 
 class ResetMeasurement(Measurement):

@@ -35,7 +35,7 @@ def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence
 
 def _restarts(occurrence: Occurrence, node: str) -> bool:
     """Return whether a fault occurrence restarts or starts the node."""
-    return node in occurrence.touched and bool(occurrence.claims & {"down", "restarted", "started"})
+    return node in occurrence.involved_nodes and bool(occurrence.claims & {"down", "restarted", "started"})
 
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:

@@ -51,7 +51,7 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     refuted = False
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     for node in nodes:
-        hosts = index.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
+        hosts = index.model_timeline.state((interval.start + end) / 2).get("dns", {}).get(node, ())
         before = _last_responses(index, node, 0.0, interval.start)
         after = _first_responses(index, node, end, float("inf"))
         reason = _baseline_problem(before, hosts)
@@ -152,7 +152,7 @@ def _healed(
     ``hosts`` are the hostnames that the fault blocked. ``before`` and ``after`` are the node's DNS responses
     before the fault and after its ``end``. The result is None if a control query also failed.
     """
-    blocked = index.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
+    blocked = index.model_timeline.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
     unblocked = [host for host in hosts if host not in blocked]
     if after is None or not unblocked:
         return None, f"DNS was not queried from {node} after the heal"

@@ -31,10 +31,10 @@ def escaped(
     spans = []
     has_lapses = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
-    for event in index.places:
+    for event in index.location_events:
         until = float(event["t"])
         since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
-        if event.get("node") in occurrence.touched and has_lapses and min(until, end) > since:
+        if event.get("node") in occurrence.involved_nodes and has_lapses and min(until, end) > since:
             spans.append((str(event["node"]), since, min(until, end)))
     return spans
 
@@ -46,7 +46,7 @@ def escaped_at(index: JournalIndex, t: float) -> frozenset[str]:
     """
     return frozenset(
         str(event["node"])
-        for event in index.places
+        for event in index.location_events
         if (leaked_s := float(event.get("leaked_s") or 0.0))
         and event["t"] - leaked_s - SCAN_S <= t <= event["t"] + SCAN_S
     )

@@ -89,12 +89,14 @@ class Heartbeats:
         """Return the first time from a fault's ``end`` on at which no fault cuts this pair; None if never."""
         if not self.is_cut(end + 2 * TOLERANCE_S):
             return end
-        later = (change.done for change in self.index.line.changes if change.at > end + 2 * TOLERANCE_S)
+        later = (
+            change.done for change in self.index.model_timeline.changes if change.at > end + 2 * TOLERANCE_S
+        )
         return next((t for t in later if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
         """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
-        changes = self.index.line.between(start, end)
+        changes = self.index.model_timeline.between(start, end)
         for i, change in enumerate(changes):
             # A state surely applies from when its change is done until the next change begins.
             cut_from = max(start, change.done) + TOLERANCE_S
@@ -194,7 +196,7 @@ def longest_transit_s(index: JournalIndex) -> float:
     """Return the longest modeled packet transit time of the run, in seconds."""
     conditions = [
         parameters
-        for change in index.line.changes
+        for change in index.model_timeline.changes
         for _, _, parameters in (change.state.get("links") or {}).get("shaped", ())
     ]
     return max((max_transit_s(parameters) for parameters in conditions), default=0.0)

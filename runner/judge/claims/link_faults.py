@@ -117,16 +117,16 @@ def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> li
 
 def _constant_condition(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
     """Return the pair's condition during a measurement, or None if it was cut or changed."""
-    changes = [change.at for change in index.line.changes if check.since < change.at <= check.until]
+    changes = [change.at for change in index.model_timeline.changes if check.since < change.at <= check.until]
     times = (check.since, *changes)
-    if any(index.line.is_cut(t, *pair) for t in times):
+    if any(index.model_timeline.is_cut(t, *pair) for t in times):
         return None
-    conditions = {condition(index.line.state(t), *pair) for t in times}
+    conditions = {condition(index.model_timeline.state(t), *pair) for t in times}
     return conditions.pop() if len(conditions) == 1 else None
 
 
 def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
-    return any(index.line.is_cut(check.since, *pair) for pair, _ in check.stats_by_pair())
+    return any(index.model_timeline.is_cut(check.since, *pair) for pair, _ in check.stats_by_pair())
 
 
 def _cases(
@@ -163,7 +163,7 @@ def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> Li
     journaled = (check.event.get("without") or {}).get(" ".join(pair))
     if journaled is not None:
         return LinkCondition(**{k: v for k, v in journaled.items() if k in SHAPES})
-    return condition(index.line.state(start - 0.01), *pair)
+    return condition(index.model_timeline.state(start - 0.01), *pair)
 
 
 def _baseline(
@@ -175,7 +175,7 @@ def _baseline(
     """
     for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
         for measured_pair, stats in check.stats_by_pair():
-            if measured_pair == pair and not stats.doubt and stats.median is not None:
+            if measured_pair == pair and not stats.unreliable_reason and stats.median is not None:
                 constant = _constant_condition(index, check, pair)
                 if constant is not None:
                     return stats, constant

@@ -40,7 +40,7 @@ def _data_changes(
     start, end = span
     was_wiped = False
     previous = None
-    for change in index.line.changes:
+    for change in index.model_timeline.changes:
         current = change.state.get("versions", {}).get(node)
         if start - _SAME_INSTANT_S <= change.scheduled_at <= end + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:
@@ -60,7 +60,11 @@ def early_restart(index: JournalIndex, node: str, due: float) -> str:
         for event in index.replacements
         if event["node"] == node and not event["done"] and event["t"] < due
     ]
-    starts = [event["t"] for event in index.life if event["event"] == "started" and event.get("node") == node]
+    starts = [
+        event["t"]
+        for event in index.lifecycle_events
+        if event["event"] == "started" and event.get("node") == node
+    ]
     # The first start of a waiting node also counts as a replacement.
     last_start = max((t for t in starts if t <= due), default=None)
     if not replacements or last_start is None or last_start >= replacements[-1]["t"]:

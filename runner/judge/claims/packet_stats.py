@@ -61,11 +61,11 @@ class PacketStats:
     p90: float | None = None
     rate: float | None = None
     offered: float | None = None
-    doubt: str = ""
+    unreliable_reason: str = ""
     late_s: float = 0.0
     gap_s: float = 0.0
     counts_valid: bool = False
-    """Whether ``doubt`` concerns only the timing: a packet that was read late was still counted."""
+    """Whether ``unreliable_reason`` concerns only the timing: a packet read late was still counted."""
 
     @classmethod
     def read(cls, data: Mapping[str, Any], late_s: float, over_s: float) -> PacketStats:
@@ -149,9 +149,9 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     alternative.
     """
     stats = case.stats
-    # ``doubt`` says why a measurement is unreliable. If only its timing is, packet counts still apply.
-    if stats.doubt and not (stats.counts_valid and part in _COUNTED):
-        return Match(None, stats.doubt, stats.doubt)
+    # If only the timing of a measurement is unreliable, packet counts still apply.
+    if stats.unreliable_reason and not (stats.counts_valid and part in _COUNTED):
+        return Match(None, stats.unreliable_reason, stats.unreliable_reason)
     if stats.sent < MIN_PACKETS:
         return Match(
             None, f"{stats.sent} packets sent", f"{stats.sent} packets are too few for a measurement"

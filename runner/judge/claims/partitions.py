@@ -37,7 +37,7 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     middle = active_midpoint(index, occurrence, interval, end)
     pairs = _pairs(index, occurrence, interval.start, end, middle)
     # The heartbeats of a step that is scheduled at run time may begin after the step was due.
-    change = index.line.near(interval.start)
+    change = index.model_timeline.near(interval.start)
     applied = max(interval.start, change.at) if change else interval.start
     usable = [heartbeats for heartbeats in pairs if heartbeats.passed_before(applied)]
     excluded = [heartbeats for heartbeats in pairs if heartbeats not in usable]
@@ -111,18 +111,21 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
 
     Return all pairs if the fault is not gradual, or if none of them is cut by then.
     """
-    change = index.line.near(interval.start) if interval.units is not None else None
+    change = index.model_timeline.near(interval.start) if interval.units is not None else None
     return [
-        heartbeats for heartbeats in pairs if change and index.line.is_cut(change.done, *heartbeats.pair)
+        heartbeats
+        for heartbeats in pairs
+        if change and index.model_timeline.is_cut(change.done, *heartbeats.pair)
     ] or pairs
 
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
     """Return the midpoint of the time in which the partition is both applied and observable."""
     observable_until = min(
-        (since for node, since in index.unobservable_since.items() if node in occurrence.touched), default=end
+        (since for node, since in index.unobservable_since.items() if node in occurrence.involved_nodes),
+        default=end,
     )
-    change = index.line.near(interval.start)
+    change = index.model_timeline.near(interval.start)
     applied_at = max(interval.start, change.done) if change else interval.start
     return (applied_at + min(end, observable_until)) / 2
 
@@ -133,14 +136,14 @@ def _pairs(
     """Return the monitored pairs that involve the fault occurrence and are cut in the model."""
     cut = [
         Heartbeats(index, f"{pair[0]}→{pair[1]}", pair, beats, partial(_is_cut, index, pair))
-        for pair, beats in index.beats.items()
-        if set(pair) & occurrence.touched and index.line.is_cut(middle, *pair)
+        for pair, beats in index.heartbeats.items()
+        if set(pair) & occurrence.involved_nodes and index.model_timeline.is_cut(middle, *pair)
     ]
     return cut_by(cut, start, end)
 
 
 def _is_cut(index: JournalIndex, pair: Pair, t: float) -> bool:
-    return index.line.is_cut(t, *pair)
+    return index.model_timeline.is_cut(t, *pair)
 
 
 def _unmonitored_link(index: JournalIndex, occurrence: Occurrence, t: float, observed: set[Pair]) -> str:
@@ -174,10 +177,10 @@ def _cut_links(
     index: JournalIndex, occurrence: Occurrence, t: float
 ) -> Iterator[tuple[frozenset[str], frozenset[str]]]:
     """Yield the (senders, receivers) blocks that are cut at ``t`` and involve the fault occurrence."""
-    cuts = index.line.state(t).get("cuts") or {}
+    cuts = index.model_timeline.state(t).get("cuts") or {}
     blocks = [frozenset(members) for members in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
-        if (blocks[i] | blocks[j]) & occurrence.touched and (i != j or len(blocks[i]) > 1):
+        if (blocks[i] | blocks[j]) & occurrence.involved_nodes and (i != j or len(blocks[i]) > 1):
             yield blocks[i], blocks[j]
 
 
@@ -201,12 +204,15 @@ def _scan_evidence(
 ) -> tuple[list[float], list[Evidence]]:
     """Return the times of usable reachability scans and up to three counterexamples from them."""
     times, counterexamples = [], []
-    touched = occurrence.touched
+    touched = occurrence.involved_nodes
     order = [node.name for node in index.nodes]
     margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
     # Skip scans near a change of the model.
     for t, reach in index.reachability_scans:
-        if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
+        if (
+            not start + margin <= t <= end - margin
+            or len(index.model_timeline.between(t - margin, t + margin)) > 1
+        ):
             continue
         block = block_of(reach)
         _, cut_blocks = reach
@@ -216,7 +222,7 @@ def _scan_evidence(
             (a, b)
             for a in present
             for b in present
-            if (a in touched or b in touched) and index.line.is_cut(t, a, b)
+            if (a in touched or b in touched) and index.model_timeline.is_cut(t, a, b)
         ]
         if not crossing:
             continue

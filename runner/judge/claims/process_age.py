@@ -47,8 +47,10 @@ def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSampl
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the node exited or was killed in the time range."""
     exits = (
-        event for event in index.life if event.get("node") == node and event["event"] in ("exited", "down")
+        event
+        for event in index.lifecycle_events
+        if event.get("node") == node and event["event"] in ("exited", "down")
     )
     # If a fault has taken the node down by then, a busy agent may report that kill late.
-    delay_s = EXIT_REPORT_S if index.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
+    delay_s = EXIT_REPORT_S if index.model_timeline.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
     return any(start < float(event["t"]) <= end + delay_s for event in exits)

@@ -56,7 +56,7 @@ def _first_event(index: JournalIndex, kind: str, node: str, start: float, end: f
 
 def _events(index: JournalIndex, kind: str, node: str, start: float, end: float) -> Iterator[LifeEvent]:
     """Yield the node's events of this kind in the time range."""
-    for event in index.life:
+    for event in index.lifecycle_events:
         if event["event"] == kind and event.get("node") == node and start <= float(event["t"]) <= end:
             yield event
 
@@ -113,7 +113,7 @@ def _verify_lasting(
         )
     healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
     # If the runner stalled before it sent the fault, no report of a heal can follow.
-    if healed is False and unreported == nodes and index.line.near(interval.start) is None:
+    if healed is False and unreported == nodes and index.model_timeline.near(interval.start) is None:
         healed, heal_problem = None, "the fault was never applied"
     return ClaimResult(
         three_valued(disproved=disproved, unverified=bool(unreported or exited or unsampled)),
@@ -148,7 +148,7 @@ def _late_evidence(
     """
     if event is None:
         return None
-    status = index.line.state(float(event["t"])).get("status", {}).get(node) or {}
+    status = index.model_timeline.state(float(event["t"])).get("status", {}).get(node) or {}
     delay_s = float(event["t"]) - interval.start
     if delay_s <= LATE_S or (claim == "down" and status.get("signal", "kill") != "kill"):
         return None
@@ -170,8 +170,8 @@ def _check_samples(
     samples = [
         (sample.t, sample.state)
         for sample in index.process_samples(node)
-        if index.line.status(sample.t - TOLERANCE_S, node)
-        == index.line.status(sample.t + TOLERANCE_S, node)
+        if index.model_timeline.status(sample.t - TOLERANCE_S, node)
+        == index.model_timeline.status(sample.t + TOLERANCE_S, node)
         == claim
     ]
     suspect = [
@@ -207,7 +207,8 @@ def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tup
     it gets a CPU. Until then /proc shows it as running. The next sample must show it stopped.
     """
     clocks = [
-        (state.get("clocks") or {}).get(node) for state in index.line.states(t - LATE_S, t + SAMPLE_DELAY_S)
+        (state.get("clocks") or {}).get(node)
+        for state in index.model_timeline.states(t - LATE_S, t + SAMPLE_DELAY_S)
     ]
     changed = any(clock != clocks[0] for clock in clocks)
     return (
@@ -246,7 +247,9 @@ def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: Proce
         return False
     # No exit was reported if the node's latest start or exit event is a start, or if it has none.
     earlier_kinds = [
-        event["event"] for event in index.life if event.get("node") == node and event["t"] <= t + TOLERANCE_S
+        event["event"]
+        for event in index.lifecycle_events
+        if event.get("node") == node and event["t"] <= t + TOLERANCE_S
     ]
     return (
         next((kind for kind in reversed(earlier_kinds) if kind in ("started", "exited", "down")), "started")
@@ -264,7 +267,7 @@ def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> b
         return False
     earlier_events = [
         earlier
-        for earlier in index.life
+        for earlier in index.lifecycle_events
         if earlier.get("node") == event.get("node") and earlier["t"] <= event["t"]
     ]
     last = next(
@@ -275,7 +278,7 @@ def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> b
 
 def _was_already_stopped(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
     """Check whether another fault had already put the node in this state or taken it down."""
-    status = index.line.status(start - 0.01, node)
+    status = index.model_timeline.status(start - 0.01, node)
     return status == claim or status == "down"
 
 
@@ -291,7 +294,7 @@ def _premature_return(
             if not _first_event(index, "down", node, t, t + TOLERANCE_S):
                 return event
         # A paused node may be resumed when another fault takes it down.
-        elif index.line.status(t, node) != "down":
+        elif index.model_timeline.status(t, node) != "down":
             return event
     return None
 
@@ -331,7 +334,7 @@ def _verify_heal(
 def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
     """Describe a sample that contradicts the report at ``t`` that a node runs again, if any."""
     sample = first_sample_after(index, node, t)
-    if sample is None or index.line.status(sample.t, node) != "running":
+    if sample is None or index.model_timeline.status(sample.t, node) != "running":
         return ""
     if claim == "down":
         # A surviving pre-fault process means that the node was never down, so nothing needs healing.
@@ -342,9 +345,9 @@ def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, sta
 
 def _free_from(index: JournalIndex, node: str, end: float) -> float | None:
     """Return the first time from ``end`` on at which the model has the node running, or None."""
-    if index.line.status(end + TOLERANCE_S, node) == "running":
+    if index.model_timeline.status(end + TOLERANCE_S, node) == "running":
         return end
-    later = (change for change in index.line.changes if change.at > end + TOLERANCE_S)
+    later = (change for change in index.model_timeline.changes if change.at > end + TOLERANCE_S)
     return next((change.at for change in later if node not in change.state.get("status", {})), None)
 
 

@@ -67,7 +67,7 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     reasons: list[str] = []
     results: list[bool | None] = []
     heals: list[tuple[bool | None, str]] = []
-    applied, removed = index.line.near(interval.start), index.line.near(end)
+    applied, removed = index.model_timeline.near(interval.start), index.model_timeline.near(end)
     since = applied.done if applied else interval.start
     until = removed.at if removed else end + TOLERANCE_S
     for node in nodes:
@@ -75,7 +75,9 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
             samples = _samples(index, node, since, until)
             if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
                 samples = [
-                    sample for sample in samples if index.line.status(float(sample["at"]), node) != "down"
+                    sample
+                    for sample in samples
+                    if index.model_timeline.status(float(sample["at"]), node) != "down"
                 ]
             if kind == "disk_bytes_s":
                 agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
@@ -105,9 +107,9 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
 
 def _limits(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[str, Any]]:
     """Yield the modeled limits that start or end with the interval, or all limits if none does."""
-    during = index.line.state((start + end) / 2).get("limits", {}).get(node, {})
-    before = index.line.state(start - 0.01).get("limits", {}).get(node, {})
-    after = index.line.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
+    during = index.model_timeline.state((start + end) / 2).get("limits", {}).get(node, {})
+    before = index.model_timeline.state(start - 0.01).get("limits", {}).get(node, {})
+    after = index.model_timeline.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
     changed = [kind for kind in during if during[kind] != before.get(kind) or during[kind] != after.get(kind)]
     yield from ((kind, during[kind]) for kind in changed or during)
 
@@ -249,7 +251,7 @@ def _unthrottled_samples(index: JournalIndex, node: str) -> list[UsageSample]:
 
 
 def _limit(index: JournalIndex, t: float, node: str, kind: str) -> Any:
-    return index.line.state(t).get("limits", {}).get(node, {}).get(kind)
+    return index.model_timeline.state(t).get("limits", {}).get(node, {}).get(kind)
 
 
 _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]] = {
@@ -269,7 +271,7 @@ def _verify_heal(
     remaining = _limit(index, end + TOLERANCE_S, node, kind)
     if remaining == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
-    change = index.line.near(end)
+    change = index.model_timeline.near(end)
     samples = _samples(index, node, change.done if change else end, float("inf"))
     if not samples:
         return None, f"the resource usage of {node} was not measured after the heal"

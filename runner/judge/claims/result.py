@@ -48,7 +48,7 @@ def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, s
 
 def as_commanded(index: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
     """Date a verified fault and its heal by the kernel changes, the most precise times known."""
-    injection, removal = index.line.near(interval.start), index.line.near(end)
+    injection, removal = index.model_timeline.near(interval.start), index.model_timeline.near(end)
     injected_at = injection.done if injection else interval.start
     removed_at = removal.done if removal else end
     return replace(

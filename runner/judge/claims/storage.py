@@ -58,7 +58,11 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
 
 
 def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
-    return [float(event["t"]) for event in index.life if event["event"] == kind and event["node"] == node]
+    return [
+        float(event["t"])
+        for event in index.lifecycle_events
+        if event["event"] == kind and event["node"] == node
+    ]
 
 
 def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
@@ -88,7 +92,7 @@ def _while_armed(
     The events of this ``kind`` are the calls that the rule affected in the interval. The removal is None if
     none was reported.
     """
-    start = change.done if (change := index.line.near(interval.start)) else interval.start
+    start = change.done if (change := index.model_timeline.near(interval.start)) else interval.start
     removal = next(iter(_events(index, f"{kind}_end", node, start, inf)), None)
     since = change.at if change else start
     return _events(index, kind, node, since, removal["t"] if removal else inf), removal

@@ -29,8 +29,8 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     start = interval.start
     end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
-    change = index.line.near(start)
-    state = change.state if change is not None else index.line.state(start + TOLERANCE_S)
+    change = index.model_timeline.near(start)
+    state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
     versions = {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
     down = [node for node in nodes if _is_down(index, node, start, end)]
     starts = {
@@ -98,7 +98,7 @@ def _unreported_processes(
     Two consecutive samples with different process start times (``born``) need a lifecycle event to explain
     the change.
     """
-    report_times = [float(event["t"]) for event in index.life if event.get("node") == node]
+    report_times = [float(event["t"]) for event in index.lifecycle_events if event.get("node") == node]
     samples = [
         candidate
         for candidate in index.sampled_processes.get(node, ())
@@ -128,12 +128,15 @@ def _unreported_reason(nodes: list[str], versions: dict[str, str]) -> str:
 
 def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(change.status().get(node) == "down" for change in index.line.between(start + 0.01, end - 0.01))
+    return all(
+        change.status().get(node) == "down"
+        for change in index.model_timeline.between(start + 0.01, end - 0.01)
+    )
 
 
 def _starts(index: JournalIndex, node: str, start: float, end: float) -> Iterator[StartedEvent]:
     """Yield the node's ``started`` events in the time range."""
-    for event in index.life:
+    for event in index.lifecycle_events:
         if event["event"] == "started" and event.get("node") == node and start <= float(event["t"]) <= end:
             yield event
 
@@ -172,7 +175,9 @@ def _self_reported_versions(
 
     A node must report the requested name, or a changed value that is not the name of another version.
     """
-    known_versions = {str(version) for event in index.life if (version := event.get("version")) is not None}
+    known_versions = {
+        str(version) for event in index.lifecycle_events if (version := event.get("version")) is not None
+    }
     agreeing: list[str] = []
     reported: set[str] = set()
     for node, since in upgraded.items():
@@ -204,7 +209,7 @@ def _verify_rollback(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that the nodes run the version due after the fault. Return (result, time, problem)."""
-    state = index.line.state(end + TOLERANCE_S).get("versions", {})
+    state = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
     times: dict[str, float | None] = {}
     for node in nodes:
         # Unless another upgrade is still active, the node must return to the version of its first start.
@@ -212,7 +217,9 @@ def _verify_rollback(
         expected = state.get(node, first.get("version") if first else None)
         if expected == versions.get(node):
             times[node] = end
-        elif index.line.status(end + TOLERANCE_S, node) == "down" and not _comes_back(index, node, end):
+        elif index.model_timeline.status(end + TOLERANCE_S, node) == "down" and not _comes_back(
+            index, node, end
+        ):
             return None, None, "another fault keeps the targets down"
         else:
             events = _starts(index, node, end - TOLERANCE_S, index.last_t)
@@ -238,7 +245,9 @@ def _verify_rollback(
 def _comes_back(index: JournalIndex, node: str, end: float) -> bool:
     """Check whether the model brings the node up at some time after ``end``."""
     return any(
-        change.status().get(node) != "down" for change in index.line.changes if change.at > end + TOLERANCE_S
+        change.status().get(node) != "down"
+        for change in index.model_timeline.changes
+        if change.at > end + TOLERANCE_S
     )
 
 

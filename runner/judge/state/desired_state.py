@@ -50,7 +50,7 @@ class ModelTimeline:
         self.waiting: frozenset[str] = frozenset()
         """The nodes that do not run until a step starts them."""
         self.membership = Membership()
-        self._ats: list[float] = []
+        self._change_times: list[float] = []
         self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
         self._crash_points: dict[str, list[float]] = {}
         for change in sorted(changes, key=lambda change: change.at):
@@ -58,11 +58,11 @@ class ModelTimeline:
 
     def add(self, change: AppliedState) -> None:
         """Insert a state by its start. Changes are journalled when done, so a slow one comes out of order."""
-        index = bisect_right(self._ats, change.at)
+        index = bisect_right(self._change_times, change.at)
         if index < len(self.changes):
             self._reach.clear()
         self.changes.insert(index, change)
-        self._ats.insert(index, change.at)
+        self._change_times.insert(index, change.at)
 
     def add_crash_point(self, t: float, node: str) -> None:
         """Record that a node reached its crash point at ``t``."""
@@ -91,7 +91,7 @@ class ModelTimeline:
 
     def index(self, t: float) -> int:
         """Return the index of the change active at ``t``, or -1 before the first change."""
-        return bisect_right(self._ats, t) - 1
+        return bisect_right(self._change_times, t) - 1
 
     def state(self, t: float) -> Mapping[str, Any]:
         """Return the state active at ``t``; it is fault-free before the first change."""

@@ -27,7 +27,7 @@ class HealthyQuorums:
     """Finds the healthy quorum at any time of a run. ``timeline`` and ``line`` may still grow."""
 
     def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline) -> None:
-        self._timeline, self._line = timeline, line
+        self._timeline, self._model_timeline = timeline, line
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
@@ -40,7 +40,7 @@ class HealthyQuorums:
         A ``request`` step impairs its targets while it runs. The model does not describe what a Chaos Toolkit
         activity does, so no quorum is claimed during one.
         """
-        membership = self._line.membership
+        membership = self._model_timeline.membership
         busy_nodes = frozenset[str]()
         start = membership.since(t)
         # An activity that has begun also begins a new period, and so does its end.
@@ -64,10 +64,10 @@ class HealthyQuorums:
                 else:
                     return QuorumPeriod(occurrence.start, since=occurrence.start)
         # Cache the quorum by everything that it depends on. The lengths change while a live run goes on.
-        index = self._line.index(t)
-        key = index, len(self._line.changes), membership.since(t), len(membership.times), busy_nodes
+        index = self._model_timeline.index(t)
+        key = index, len(self._model_timeline.changes), membership.since(t), len(membership.times), busy_nodes
         if key not in self._periods:
-            changes, possible = self._line.changes[: index + 1], membership.at(t)
+            changes, possible = self._model_timeline.changes[: index + 1], membership.at(t)
             period = self._period(changes, possible, busy_nodes)
             # Also note which nodes would be a quorum without the faults that only slow nodes down.
             if changes and not period.healthy:
@@ -75,7 +75,7 @@ class HealthyQuorums:
                 period = period._replace(slowed=self._period(unslowed, possible, busy_nodes).healthy)
             self._periods[key] = period
         period = self._periods[key]
-        since = max(start, self._line.changes[index].at) if index >= 0 else start
+        since = max(start, self._model_timeline.changes[index].at) if index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
     def by_fault(self, start: float, end: float) -> dict[str, float]:
@@ -114,7 +114,7 @@ class HealthyQuorums:
         Without a quorum, the returned period has no healthy nodes.
         """
         last = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
-        joins = self._line.joins()
+        joins = self._model_timeline.joins()
         state = last.state
         started = [node for node in self._nodes if joins.get(node, -inf) <= last.at]
         members = [*started, *(node for node in self._nodes if node in possible.highest)]

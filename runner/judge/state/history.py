@@ -73,7 +73,7 @@ class History(Timeline):
         self._groups = groups
         self._is_ahead = ahead is not None
         self._index = ahead if ahead is not None else JournalIndex()
-        self.line = self._index.line
+        self.model_timeline = self._index.model_timeline
         self.roster = Roster(())
         self._step_targets: StepTargets | None = None
         self._reported = LayerGraphs(self.roster, Layers())
@@ -85,7 +85,7 @@ class History(Timeline):
         self.first_sample: float | None = None
         self._unfollowed = UnlocatedNodes()
         ready_times = None if ahead is None else ahead.ready_times
-        self._nodes = NodeTracker(self.line, self.memory, self._index.start, ready_times)
+        self._nodes = NodeTracker(self.model_timeline, self.memory, self._index.start, ready_times)
         self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
@@ -118,7 +118,7 @@ class History(Timeline):
         """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
         if not self._is_ahead:
-            self.line.membership = Membership(participants_of(event))
+            self.model_timeline.membership = Membership(participants_of(event))
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
             name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
@@ -133,7 +133,7 @@ class History(Timeline):
         ]
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
-        quorums = HealthyQuorums(event, self, self.line)
+        quorums = HealthyQuorums(event, self, self.model_timeline)
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
         self._nodes.record_header(event)
 
@@ -228,7 +228,7 @@ class History(Timeline):
         self.memory.visibility.interrupt(self.memory.last_two_sample_times[1])
         before = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, before)
-        self.snapshot = Snapshot(t, nodes, model=self.line.state(t))
+        self.snapshot = Snapshot(t, nodes, model=self.model_timeline.state(t))
         return self.snapshot
 
     def _sample(self, event: SampleEvent) -> tuple[Snapshot, ...]:
@@ -252,7 +252,7 @@ class History(Timeline):
             self._edges(event, "overlay", previous.overlay if previous else None),
             self._edges(event, "sockets", previous.sockets if previous else None),
             self._current_reach(event, t),
-            self.line.state(t),
+            self.model_timeline.state(t),
             self._escaped(float(event.get("swept", t)), t),
             udp=event.get("udp", previous.udp if previous else None),
         )
@@ -308,7 +308,7 @@ class History(Timeline):
         """
         return frozenset(
             str(event["node"])
-            for event in self._index.places
+            for event in self._index.location_events
             if (leaked_s := float(event.get("leaked_s") or 0.0))
             and event["t"] >= start
             and event["t"] - leaked_s <= end
@@ -319,7 +319,7 @@ class History(Timeline):
         if event.get("reach"):
             self._reach = graph_algorithms.as_reach(event["reach"])
         # ``swept`` is the time of the last reachability scan.
-        cuts = [state.get("cuts") for state in self.line.states(float(event.get("swept", t)), t)]
+        cuts = [state.get("cuts") for state in self.model_timeline.states(float(event.get("swept", t)), t)]
         return None if any(state_cuts != cuts[0] for state_cuts in cuts) else self._reach
 
     @staticmethod

@@ -14,19 +14,19 @@ from runner.records.events.nodes import LinkEvent, PlaceEvent, ProblemEvent
 
 @dataclass(frozen=True)
 class Outage:
-    """A host that was unreachable from ``since`` until ``back``, if it returned (run-clock seconds).
+    """A host that was unreachable from ``since`` until ``reconnected_at``, if any (run-clock seconds).
 
     ``why`` is set if the host itself was lost, meaning that other hosts could not reach it either.
     """
 
     host: str
     since: float
-    back: float | None
+    reconnected_at: float | None
     why: str
 
     def text(self, zero: float) -> str:
         """Describe the outage, with times on the timeline."""
-        until = "on" if self.back is None else f"to {self.back - zero:.1f} s"
+        until = "on" if self.reconnected_at is None else f"to {self.reconnected_at - zero:.1f} s"
         detail = f": {self.why}" if self.why else ""
         return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{detail}"
 
@@ -39,7 +39,7 @@ class Outages:
 
     def __iter__(self) -> Iterator[Outage]:
         """Yield the outages that affect the verdict: hosts that were lost or never reconnected."""
-        return (outage for outage in self._all.values() if outage.why or outage.back is None)
+        return (outage for outage in self._all.values() if outage.why or outage.reconnected_at is None)
 
     def record(self, event: LinkEvent) -> None:
         """Record a ``link`` event. A later event for the same outage updates it."""
@@ -59,7 +59,9 @@ class Outages:
             (
                 outage
                 for outage in self
-                if outage.host == host and outage.since <= t and (outage.back is None or t < outage.back)
+                if outage.host == host
+                and outage.since <= t
+                and (outage.reconnected_at is None or t < outage.reconnected_at)
             ),
             None,
         )

@@ -46,13 +46,13 @@ class JournalIndex(Timeline):
     header: run.RunEvent = field(default_factory=lambda: cast("run.RunEvent", {}))
     """Empty until the first event."""
     nodes: tuple[NodeInfo, ...] = ()
-    line: ModelTimeline = field(default_factory=ModelTimeline)
-    beats: dict[tuple[str, str], list[tuple[float, bool | None]]] = field(default_factory=dict)
+    model_timeline: ModelTimeline = field(default_factory=ModelTimeline)
+    heartbeats: dict[tuple[str, str], list[tuple[float, bool | None]]] = field(default_factory=dict)
     """Heartbeat transitions per monitored pair, as (since, passing). None means unobservable."""
     port_beats: dict[tuple[str, str, str | int, str], list[tuple[float, bool | None]]] = field(
         default_factory=dict
     )
-    """Transitions as in ``beats``, by source, destination, port and protocol with direction."""
+    """Transitions as in ``heartbeats``, by source, destination, port and protocol with direction."""
     outages: Outages = field(default_factory=Outages)
     unfollowed: UnlocatedNodes = field(default_factory=UnlocatedNodes)
     unobservable_since: dict[str, float] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class JournalIndex(Timeline):
     streams: list[evidence.StreamsEvent] = field(default_factory=list)
     pending_nat_checks: dict[str, int] = field(default_factory=dict)
     """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
-    life: list[node_events.LifeEvent] = field(default_factory=list)
+    lifecycle_events: list[node_events.LifeEvent] = field(default_factory=list)
     clocks: list[evidence.ClockEvent | evidence.ClockCheckEvent] = field(default_factory=list)
     links: list[evidence.LinksCheckEvent] = field(default_factory=list)
     usages: list[evidence.UsageCheckEvent] = field(default_factory=list)
@@ -78,7 +78,7 @@ class JournalIndex(Timeline):
     """The outcomes of all workload requests."""
     logs: LogIndex = field(default_factory=LogIndex)
     processes: ProcessIndex = field(default_factory=ProcessIndex)
-    places: list[node_events.PlaceEvent] = field(default_factory=list)
+    location_events: list[node_events.PlaceEvent] = field(default_factory=list)
     storage: list[node_events.StorageEvent] = field(default_factory=list)
     """The outcomes of storage faults."""
     replacements: list[node_events.ReplaceEvent] = field(default_factory=list)
@@ -128,11 +128,15 @@ class JournalIndex(Timeline):
         self._drop_unobservable_samples()
         self._end_unobservable_heartbeats()
         problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
-        self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
+        self.commands = list(
+            failed_commands(problems, self.lifecycle_events, self.model_timeline, self.processes)
+        )
         for replies in self.replies.values():
             replies.until = self.closed
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
-        workload_writes.excuse(self.loads, self.line, self.header, self.life, self.ready_times)
+        workload_writes.excuse(
+            self.loads, self.model_timeline, self.header, self.lifecycle_events, self.ready_times
+        )
 
     def _drop_unobservable_samples(self) -> None:
         """Note when each lost node became unobservable, and drop its process samples from then on."""
@@ -150,7 +154,7 @@ class JournalIndex(Timeline):
 
     def _end_unobservable_heartbeats(self) -> None:
         """Mark the heartbeats of each pair as unknown from when either node became unobservable."""
-        for item in (*self.beats.items(), *self.port_beats.items()):
+        for item in (*self.heartbeats.items(), *self.port_beats.items()):
             (a, b, *_), beats = item
             lost_at = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
             if lost_at:
@@ -184,8 +188,10 @@ class JournalIndex(Timeline):
     def _run(self, event: run.RunEvent) -> None:
         """Index the journal's header: the nodes, their hosts, and those that a step will start."""
         self.header = event
-        self.line.waiting = frozenset(entry["name"] for entry in event.get("nodes", ()) if entry.get("waits"))
-        self.line.membership = Membership(participants_of(event))
+        self.model_timeline.waiting = frozenset(
+            entry["name"] for entry in event.get("nodes", ()) if entry.get("waits")
+        )
+        self.model_timeline.membership = Membership(participants_of(event))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._process_sample_times.setdefault(node.host, [])
@@ -224,15 +230,15 @@ class JournalIndex(Timeline):
 
     def _model(self, event: run.ModelEvent) -> None:
         """Add a network state that the agents applied to the history of commanded states."""
-        self.line.add(model_of(event))
+        self.model_timeline.add(model_of(event))
 
     def _membership(self, event: run.MembershipEvent) -> None:
-        self.line.membership.record(event)
+        self.model_timeline.membership.record(event)
 
     def _beat(self, event: evidence.BeatEvent) -> None:
         """Record that the heartbeats of a node pair stopped or resumed."""
         a, b = event["pair"]
-        self.beats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
+        self.heartbeats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
 
     def _port_beat(self, event: evidence.PortBeatEvent) -> None:
         """Record that the probes of one port stopped or resumed."""
@@ -336,7 +342,7 @@ class JournalIndex(Timeline):
 
     def _sought(self, event: workloads.SoughtEvent) -> None:
         """Record the end of a workload's final read-back."""
-        workload_reads.record_read_back_end(self.loads, event, self.line)
+        workload_reads.record_read_back_end(self.loads, event, self.model_timeline)
 
     def _place(self, event: node_events.PlaceEvent) -> None:
         """Record that a node was discovered, so that it no longer counts as unlocated."""
@@ -345,7 +351,7 @@ class JournalIndex(Timeline):
     def _storage(self, event: node_events.StorageEvent) -> None:
         """Record the time at which a node reached a crash point. Other storage events need no handling."""
         if event["what"] == "crash_point":
-            self.line.add_crash_point(float(event["t"]), event["node"])
+            self.model_timeline.add_crash_point(float(event["t"]), event["node"])
 
     def _blind(self, event: evidence.BlindEvent) -> None:
         """Record a time range in which the monitor process sent no heartbeats."""

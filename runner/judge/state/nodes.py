@@ -120,7 +120,7 @@ class NodeTracker:
         self._zero = zero
         """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
         self._reported: set[tuple[str, str]] = set()
-        self._line = line
+        self._model_timeline = line
         self._memory = memory
         self._starting: dict[str, float] = {}
         self._replacing: set[str] = set()
@@ -178,7 +178,7 @@ class NodeTracker:
     def changed(self, change: AppliedState) -> None:
         """Record the nodes that a model change wipes or restarts."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
-        renewed = self._line.restarted(nextafter(change.at, -inf), change.at)
+        renewed = self._model_timeline.restarted(nextafter(change.at, -inf), change.at)
         self._awaiting_exit |= renewed
         self._starting |= dict.fromkeys(renewed, change.at)
 
@@ -229,8 +229,8 @@ class NodeTracker:
         entries = event.get("nodes") or {}
         is_key_frame = bool(event.get("key"))
         commanded = self._commanded_status(t)
-        self._just_restarted = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
-        states = self._line.states(t - STALE_S / 2, self._horizon(t))
+        self._just_restarted = self._model_timeline.restarted(t - AFTERWARDS_S, self._horizon(t))
+        states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
         # Statuses need updating only while some node is stopped, restarting or not ready.
@@ -343,7 +343,7 @@ class NodeTracker:
         if self._has_restarted_empty(node, t):
             return True
         is_old = node in self._awaiting_exit or t < self._starting.get(node, t)
-        return not is_old and self._line.status(t, node) != "down"
+        return not is_old and self._model_timeline.status(t, node) != "down"
 
     def _has_restarted_empty(self, node: str, t: float) -> bool:
         """Return whether a node has restarted between the wipe of its disk and ``t``."""
@@ -427,10 +427,14 @@ class NodeTracker:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
         # Combine the pauses at crash points, the nodes that may have left, and the model's statuses. "down"
         # wins.
-        commanded = dict.fromkeys(self._line.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused")
-        if self._line.membership.times:
-            commanded |= dict.fromkeys(self._line.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down")
-        for change in self._line.between(t - AFTERWARDS_S, self._horizon(t)):
+        commanded = dict.fromkeys(
+            self._model_timeline.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused"
+        )
+        if self._model_timeline.membership.times:
+            commanded |= dict.fromkeys(
+                self._model_timeline.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down"
+            )
+        for change in self._model_timeline.between(t - AFTERWARDS_S, self._horizon(t)):
             for node, status in change.state.get("status", {}).items():
                 if status and commanded.get(node) != "down":
                     commanded[node] = str(status["is"])

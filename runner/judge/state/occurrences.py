@@ -38,12 +38,12 @@ class Occurrence:
     """The fault's fields that have a value per target, such as the resources that ``starve`` limits."""
 
     @property
-    def stays(self) -> bool:
+    def has_lasting_effect(self) -> bool:
         """Whether some effect lasts to the end of the run, even if the fault occurrence has ended."""
         return self.permanent or any(interval.end is None for interval in self.intervals)
 
     @property
-    def touched(self) -> frozenset[str]:
+    def involved_nodes(self) -> frozenset[str]:
         """All nodes involved: the targets and the members of all sides."""
         return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
 

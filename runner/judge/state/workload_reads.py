@@ -196,7 +196,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load.within = float(event.get("within") or 0.0)
     absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
     # Note the readers that need not respond now, and those whose disk a fault wiped during the workload.
-    load.away = frozenset(
+    load.stopped_readers = frozenset(
         reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
     )
     load.wiped = {node: at for node, at in wiped(line, load.started_at, t).items() if node in load.readers}

@@ -39,7 +39,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     """Register the workload that a ``workload`` event announces."""
     at, interval_s = float(event["at"]), float(event["every"])
     streams = {
-        node: Stream(node, int(number), at + float(phase), interval_s, heard=at)
+        node: Stream(node, int(number), at + float(phase), interval_s, last_report_at=at)
         for node, (number, phase) in event["streams"].items()
     }
     walks, register = bool(event.get("walks")), event.get("register")
@@ -74,16 +74,16 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         load.busy.append((t, float(busy)))
     for node, report in event["nodes"].items():
         stream = load.streams[node]
-        # Note the periods since the previous report (``heard``) in which the load generator lagged behind its
+        # Note the periods since the previous report in which the load generator lagged behind its
         # schedule, or its host was short of CPU.
         if late_s >= LATE_S:
-            stream.late.append((stream.heard, t, late_s))
+            stream.late.append((stream.last_report_at, t, late_s))
         if float(event.get("busy") or 0.0) > BUSY:
-            since = stream.heard
+            since = stream.last_report_at
             if stream.busy and stream.busy[-1][1] == since:  # Merge adjacent periods to save memory.
                 since, _ = stream.busy.pop()
             stream.busy.append((since, t))
-        stream.heard = t
+        stream.last_report_at = t
         check_due(stream, int(report["sent"]) - 1, t)
         stream.sent = max(stream.sent, int(report["sent"]))
         stream.outcomes.extend(bytes(max(stream.sent - len(stream.outcomes), 0)))
@@ -104,7 +104,7 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
     for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
         for reason, numbers in (reasons or {}).items():
             for first, last in parse_ranges(numbers):
-                check_due(stream, last, stream.heard)
+                check_due(stream, last, stream.last_report_at)
                 stream.failure_reasons[reason] += last - first + 1
                 _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
@@ -114,7 +114,7 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
         (CLIENT_FAILED, client_failures),
     ):
         for first, last in ranges:
-            check_due(stream, last, stream.heard)
+            check_due(stream, last, stream.last_report_at)
             _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
 
 
@@ -124,8 +124,8 @@ def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Se
     for first, last in parse_ranges(ranges_text):
         count = last - first + 1
         latencies = ms[offset : offset + count]
-        check_due(stream, last, stream.heard)
-        if stream.due(first) + max(latencies) / 1000 > stream.heard + SLACK_S:
+        check_due(stream, last, stream.last_report_at)
+        if stream.due(first) + max(latencies) / 1000 > stream.last_report_at + SLACK_S:
             raise ValueError(
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )

@@ -73,7 +73,7 @@ class AgentLink:
         self._last_request_id = 0
         self.gone = False
         """Whether the agent's end is closed."""
-        self.heard = time.monotonic()
+        self.last_received_at = time.monotonic()
         """The monotonic time at which data last arrived."""
         self._has_received = False
         """Whether a valid message has arrived. Earlier lines may be a login banner."""
@@ -163,7 +163,7 @@ class AgentLink:
                 data = b""
             if not data:
                 break
-            self.heard = time.monotonic()
+            self.last_received_at = time.monotonic()
             *lines, partial_line = (partial_line + data).split(b"\n")
             for line in lines:
                 self._handle_line(line)

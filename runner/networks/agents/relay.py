@@ -105,7 +105,7 @@ class Relay:
             reply = link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
         except LinkError as error:
             # If a request timed out (``late``) and no data at all arrived, the pipe is hung, not the agent.
-            if error.kind == "late" and link.heard < sent_at:
+            if error.kind == "late" and link.last_received_at < sent_at:
                 pipe.end()
                 raise self._disconnected_error() from None
             if error.kind == "lost":
@@ -194,7 +194,7 @@ class Relay:
             with self._lock:
                 if self._pipe is not pipe or self._link is None:
                     return
-                last_data_at = self._link.heard
+                last_data_at = self._link.last_received_at
                 self._link = self._pipe = None
             pipe.end()
             self._reconnect(last_data_at)

@@ -24,14 +24,14 @@ MAX_LISTED = 20
 class Machine:
     """A machine as listed by its source.
 
-    If ``address`` is empty, ``lacks`` explains what was missing. ``source`` identifies the entry in the
-    source.
+    If ``address`` is empty, ``no_address_reason`` explains what was missing. ``source`` identifies the entry
+    in the source.
     """
 
     name: str
     source: str
     address: str = ""
-    lacks: str = ""
+    no_address_reason: str = ""
     user: str | None = None
     zone: str = ""
     groups: tuple[str, ...] = ()
@@ -85,7 +85,7 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
             text = f"two machines are named '{machine.name}', {other.source} and {machine.source}"
             raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
         if not machine.address:
-            raise InventoryError(f"{machine.source} has no address ({machine.lacks})")
+            raise InventoryError(f"{machine.source} has no address ({machine.no_address_reason})")
     return [_host(machine) for machine in chosen]
 
 

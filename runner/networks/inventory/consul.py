@@ -144,7 +144,7 @@ def _machine(
         name=to_host_name(node),
         source=f"node {node} in {datacenter}, {_health(entries)}",
         address=str(address or ""),
-        lacks=no_address_reason,
+        no_address_reason=no_address_reason,
         user=source.user,
         zone=labels[source.zone] if source.zone else datacenter,
         groups=tuple(dict.fromkeys(str(tag) for service in services for tag in service.get("Tags") or ())),

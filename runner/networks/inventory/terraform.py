@@ -209,7 +209,9 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         source=resource.address,
         address=next(usable, ""),
         # The explanation to show if the address is empty.
-        lacks=f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute",
+        no_address_reason=(
+            f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute"
+        ),
         user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
         zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (*terraform_paths, *tags) if group)),

@@ -204,7 +204,7 @@ class KubernetesDriver(FoundDriver):
             raise NetworkError(
                 f"{join_names(unmanaged)}: no controller would replace the pod; remove 'restart: pod'"
             )
-        agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._complaints)
+        agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._stderr_path)
         self._namespace_lock = NamespaceLock(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
         )
@@ -293,7 +293,7 @@ class KubernetesDriver(FoundDriver):
         if event["event"] == "awaited":
             replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
             # Either replace the whole pod, or only skip its CrashLoopBackOff.
-            restart_node = self._renew if replaces_pod else self._hasten
+            restart_node = self._replace_restarted_pod if replaces_pod else self._skip_restart_backoff
             threading.Thread(target=restart_node, args=(event["node"],), daemon=True).start()
         # A host has reconnected: report the pod changes that could not be delivered meanwhile.
         elif event["event"] == "link" and event["back"] is not None:
@@ -302,7 +302,7 @@ class KubernetesDriver(FoundDriver):
                 threading.Thread(target=self._pod_changed, args=(name, pod), daemon=True).start()
         self._on_event(event)
 
-    def _renew(self, name: str) -> None:
+    def _replace_restarted_pod(self, name: str) -> None:
         """Replace a pod whose processes the ``restart`` fault has terminated."""
         if (watcher := self._watcher) is not None:
             try:
@@ -312,7 +312,7 @@ class KubernetesDriver(FoundDriver):
                 fields = {"text": text, "node": name, "command": "start"}
                 self._on_event({"event": "problem", "at": time.monotonic(), **fields})
 
-    def _hasten(self, name: str) -> None:
+    def _skip_restart_backoff(self, name: str) -> None:
         """Delete the pod of a node that a fault kept down, so that it need not wait out CrashLoopBackOff.
 
         This applies only if a controller will replace the pod and it has no emptyDir data to lose.

@@ -152,7 +152,7 @@ def _unblockable_ports(plan: Plan) -> Iterator[PlanProblem]:
 
 def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
     """Report link conditions that the network's driver does not support."""
-    conditions = [(rule.condition, "links", 0) for rule in plan.normal]
+    conditions = [(rule.condition, "links", 0) for rule in plan.baseline_links]
     for timeline_step in plan.scenario.timeline:
         fault: object = timeline_step.fault
         conditions += (

@@ -99,7 +99,7 @@ LOCAL_ONLY = frozenset(
 def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
     """Map each required capability to the first step that needs it, including undecided steps."""
     required: dict[str, RequiredBy] = {}
-    if any(rule.condition for rule in plan.normal):
+    if any(rule.condition for rule in plan.baseline_links):
         required["shape"] = RequiredBy("links")
     for step in plan.scenario.timeline:
         for requirement in _fault_requirements(step.fault):
@@ -145,13 +145,13 @@ def _possible_targets(plan: Plan, step: str) -> set[str]:
 def last_fault_end_s(plan: Plan) -> float | None:
     """Return the end time of the last fault, or None if unknown or if an effect is permanent.
 
-    Baseline link conditions (``plan.normal``) count as a permanent effect.
+    Baseline link conditions (``plan.baseline_links``) count as a permanent effect.
     """
     ends = [occurrence.end_s for occurrence in plan.occurrences]
     known_ends = [end for end in ends if end is not None]
     return (
         max(known_ends)
-        if known_ends == ends and known_ends and not (plan.open_steps or plan.normal)
+        if known_ends == ends and known_ends and not (plan.open_steps or plan.baseline_links)
         else None
     )
 

@@ -82,7 +82,7 @@ def _missing_backups(plan: Plan) -> Iterator[str]:
 def _no_op_faults(plan: Plan) -> Iterator[str]:
     """Warn about faults that have no effect."""
     times = change_times(plan)
-    compares_shaping = bool(plan.normal) or any(
+    compares_shaping = bool(plan.baseline_links) or any(
         {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
     for occurrence in plan.occurrences:

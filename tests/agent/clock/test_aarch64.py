@@ -163,7 +163,7 @@ def test_entry_with_a_landing_pad_branches_to_the_stub_and_back() -> None:
     assert (patch.patch.at, patch.patch.original) == (8, image[8:16])
     assert patch.patch.jumping == words(PACIASP) + branch(12, 0x200)
     assert patch.first == words(AUTIASP)
-    assert patch.inside == {}
+    assert patch.relocated_boundaries == {}
     adr = 0x10000003 | ((0x14 - 0x304) >> 2 & 0x7FFFF) << 5
     assert patch.trampoline == words(PACIASP, adr) + branch(0x308, 16) + words(0)
 

@@ -227,7 +227,7 @@ def test_thread_stopped_inside_the_patched_bytes_is_relocated(
     """The test stops the thread at the second instruction, which almost never happens by chance."""
     from faults.agent.clock import ptrace_stops
 
-    inside = [at for at, new in patch_plan().inside.items() if new is not None]
+    inside = [at for at, new in patch_plan().relocated_boundaries.items() if new is not None]
     if not inside:
         pytest.skip("this kernel's functions begin with long instructions")
     node = run(compiled(folder, "hammer"), "1", "0")

@@ -96,7 +96,7 @@ def test_decoded_instruction_lengths_match_objdump(tmp_path: Path) -> None:
 @needs_clock
 def test_every_vdso_entry_of_the_running_kernel_is_relocatable() -> None:
     """Not guaranteed on every kernel, but a fallback to system calls would weaken the other tests."""
-    assert all(new is not None for new in patch_plan().inside.values())
+    assert all(new is not None for new in patch_plan().relocated_boundaries.values())
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_every_vdso_entry_of_the_running_kernel_is_relocatable() -> None:
 def test_relocated_instructions_keep_their_absolute_targets(code: str, inside: dict[int, int]) -> None:
     image = bytes.fromhex(code).ljust(64, b"\x90")
     got = move(image, 0, 0x8000)
-    assert got.inside == inside
+    assert got.relocated_boundaries == inside
     body, back = got.code[:-5], got.code[-5:]
     displaced = _end_of(image)
     assert back == jump(0x8000 + len(body), displaced)

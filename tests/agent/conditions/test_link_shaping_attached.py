@@ -209,7 +209,7 @@ class Trees:
         self.nodes = {
             name: SimpleNamespace(
                 name=name,
-                place=SimpleNamespace(
+                location=SimpleNamespace(
                     is_discovered=True,
                     addresses=tuple(network.addresses[name]),
                     namespace=(fd := os.open(f"/run/netns/{network.netns[name]}", os.O_RDONLY)),
@@ -239,7 +239,7 @@ class Trees:
     def close(self) -> None:
         self.shape.close()
         for node in self.nodes.values():
-            os.close(node.place.namespace)
+            os.close(node.location.namespace)
 
 
 @pytest.fixture
@@ -322,7 +322,7 @@ def test_undo_does_not_remove_the_shaping_of_another_run(network: ExternalNetwor
     before = network.snapshot()
     assert undo_shape({**record, "note": "run another"}) is None
     assert differences(before, network.snapshot()) == []
-    with in_namespace(trees.nodes["n1"].place.namespace):
+    with in_namespace(trees.nodes["n1"].location.namespace):
         tables = subprocess.run(["nft", "list", "tables"], capture_output=True, text=True, check=True).stdout
     assert TABLE in tables
 

@@ -22,13 +22,13 @@ def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(
         spec=spec,
         command_queue=[],
         restart_offset=None,
-        awaited=None,
+        on_external_start=None,
         replacement=None,
-        want=SimpleNamespace(status=DOWN),
+        desired=SimpleNamespace(status=DOWN),
     )
     loop, problems, seen = Loop(), [], []
     run_stop_command(loop, node, problems.append)
-    node.want.status = RUNNING
+    node.desired.status = RUNNING
     run_restart_command(loop, node, lambda pid, why: seen.append((pid, why)))
     finish_wait(node, 7)  # restarted by the engine's restart policy before it was disabled
     assert seen == []

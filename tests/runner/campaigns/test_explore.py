@@ -194,10 +194,10 @@ def scripted(tmp_path, breaks, most=60):
 
 def test_unreproducible_failure_does_not_end_the_search(tmp_path):
     found = scripted(tmp_path, lambda steps, before: "pause" in steps or not before)
-    assert found.broke == 3
+    assert found.reproductions == 3
     assert "pause" in kinds(found.timeline)
     found = scripted(tmp_path, lambda steps, before: not before, most=5)
-    assert (found.broke, found.tried) == (0, 3)
+    assert (found.reproductions, found.confirmation_runs) == (0, 3)
 
 
 def quick(one, monkeypatch, log):

@@ -67,7 +67,7 @@ def test_coverage_omits_the_targets_of_an_unverified_fault(gap):
 
 def test_an_unverified_fault_does_not_hide_a_failed_recovery(tmp_path):
     found = modelled(tmp_path, SearchSpace([KILL, FSYNC]), stalls="kill").run(most=4, within_s=None)
-    assert (kinds(found.timeline), found.broke) == ({"kill"}, 3)
+    assert (kinds(found.timeline), found.reproductions) == ({"kill"}, 3)
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
 def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
-    assert (found.hazards, found.tried, search.coverage.schedules) == (("disk wipe",), 0, 12)
+    assert (found.hazards, found.confirmation_runs, search.coverage.schedules) == (("disk wipe",), 0, 12)
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,7 @@ def test_a_default_wipe_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
     one = Scripted(load(MISSING).scenario, space, tmp_path, 7)
     one.breaks, one.tried = lambda steps, before: "restart" in steps, Counter()
     found = one.run(most=60, within_s=None)
-    assert (found.hazards, found.tried) == (("disk wipe",), 0)
+    assert (found.hazards, found.confirmation_runs) == (("disk wipe",), 0)
     assert found.duplicates > 0
 
 
@@ -168,7 +168,7 @@ def test_the_upstream_report_quotes_log_errors_as_plain_text(tmp_path):
         "````text\npanic: ```x\n\tat main\n````",
     ):
         assert part in text
-    assert "n1" not in upstream_report(replace(finding, tried=0), "", None)
+    assert "n1" not in upstream_report(replace(finding, confirmation_runs=0), "", None)
 
 
 def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):

@@ -65,7 +65,7 @@ def test_tables_and_plots_show_parameter_values_as_written(tmp_path, tags):
     assert [row.split(",")[1] for row in render_csv(found).splitlines()[1:]] == tags
     axis = x_axis(factor("tag", tags), 0, 100)
     assert list(axis.labels.values()) == tags
-    assert len(set(axis.places.values())) == len(tags)
+    assert len(set(axis.positions.values())) == len(tags)
 
 
 def test_values_stay_numeric_unless_two_spell_the_same_number():

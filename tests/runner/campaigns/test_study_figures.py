@@ -101,5 +101,5 @@ def test_a_link_fault_with_all_settings_zero_is_planned_as_a_control_with_a_warn
     scenario = load(LOSSY, params={"delay": "0ms", "jitter": "0ms", "loss": "0%"}).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
     assert plan.occurrences[0].fault.claims() == {"undisturbed"}
-    assert plan.normal == ()
+    assert plan.baseline_links == ()
     assert [text.partition(":")[0] for text in all_warnings(plan) if "no effect" in text] == ["slow"]

@@ -342,7 +342,7 @@ def test_old_address_of_a_moved_node_is_not_gossiped_forever():
     )  # the far hear of it alone
     run(simulation, 6.0)
     others = [one.core for name, one in simulation.machines.items() if name != "v2"]
-    assert max(len(core.learnt) for core in others) <= 10
+    assert max(len(core.learned_peers) for core in others) <= 10
     simulation.heal()
     run(simulation, 6.0)
     assert_recovered(simulation)

@@ -90,7 +90,7 @@ def test_nodes_that_may_lack_a_quorum_are_excused_from_serving_requests(changes,
     for one in changes:
         change(journal, *one)
     index = index_of(journal.events())[0]
-    assert excused_intervals(index.line, index.header).keys() == excused
+    assert excused_intervals(index.model_timeline, index.header).keys() == excused
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -104,7 +104,7 @@ def test_quorum_is_certain_only_if_all_possible_orders_of_membership_changes_agr
         change(journal, *changes[-1])
     journal.ends = False
     index = index_of(journal.events())[0]
-    period = HealthyQuorums(index.header, index, index.line).at(now)
+    period = HealthyQuorums(index.header, index, index.model_timeline).at(now)
     outcomes = set()
     for size in range(len(changes) + 1):
         for order in itertools.permutations(changes, size):

@@ -62,8 +62,8 @@ def test_pods_are_never_force_deleted():
     pod = read(cluster.list()[0][0])
     driver = KubernetesDriver(Network("kubernetes", (), place={"namespace": "net"}), folder="")
     driver._cluster, driver._watcher = cluster, SimpleNamespace(pod_of=lambda name: pod)
-    driver._renew("v-0")
-    driver._hasten("v-0")
+    driver._replace_restarted_pod("v-0")
+    driver._skip_restart_backoff("v-0")
     assert [*_replace_backed_off_pods(cluster, "net")] == [
         "v-0 was kept down: deleted the pod, so that its StatefulSet replaces it"
     ]

@@ -18,7 +18,7 @@ def screen_at(events, until, *, width=80, height=24, now=None):
         if e["t"] <= ZERO + until:
             lines += narrator.feed(e)
     at = ZERO + until if now is None else now
-    return frame(narrator.scene, lines, now=at, width=width, height=height, paint=Paint())
+    return frame(narrator.run_state, lines, now=at, width=width, height=height, paint=Paint())
 
 
 @pytest.mark.parametrize("until", [-3.9, -3.3, -1.0, 5.0, 12.0, 25.0, 29.0, 33.0, 40.0])

@@ -182,7 +182,7 @@ def with_value(path, value):
 )
 def test_find_value_is_parsed_into_a_json_path_and_the_expected_text(written, place, text):
     value = loads(with_value("/$key", written))[0].find.value
-    assert (value.place, value.text) == (place, text)
+    assert (value.json_path, value.text) == (place, text)
 
 
 @pytest.mark.parametrize(

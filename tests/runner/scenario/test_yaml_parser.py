@@ -105,7 +105,7 @@ def test_every_value_records_its_line_and_column():
         ("c",): (3, 3),
         ("c", 0): (3, 5),
     }
-    assert document.words == {("a", "b", 0): "1"}
+    assert document.scalar_texts == {("a", "b", 0): "1"}
 
 
 def test_scenario_with_2000_steps_loads():

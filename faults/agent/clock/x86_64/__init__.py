@@ -63,8 +63,8 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
         # None: a thread inside the overwritten bytes cannot be moved, and must run past them first.
         relocated_offsets: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:
-        code, relocated_offsets = prologue.code, dict(prologue.inside)
-    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=relocated_offsets)
+        code, relocated_offsets = prologue.code, dict(prologue.relocated_boundaries)
+    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), relocated_boundaries=relocated_offsets)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:

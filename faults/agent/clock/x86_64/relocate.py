@@ -41,11 +41,12 @@ class Instruction:
 class RelocatedPrologue:
     """A relocated prologue. ``code`` ends with a jump back to the function.
 
-    ``inside`` maps instruction boundaries strictly inside the overwritten bytes to their new offsets.
+    ``relocated_boundaries`` maps instruction boundaries strictly inside the overwritten bytes to their new
+    offsets.
     """
 
     code: bytes
-    inside: dict[int, int]
+    relocated_boundaries: dict[int, int]
 
 
 def decode(code: bytes, at: int) -> Instruction:

@@ -63,8 +63,7 @@ def _add_full_cuts(
         for name in blocks[to_block]:
             location = locations[name]
             other_senders = [locations[sender] for sender in sender_names if sender != name]
-            # A node that is ``away`` has no network namespace now.
-            if not other_senders or location.away:
+            if not other_senders or location.has_no_namespace:
                 continue
             sets = sets_by_inode.setdefault(location.inode, {})
             # In a node's own namespace, drop by source address. In a shared one, drop only its ports.
@@ -97,7 +96,7 @@ def _add_port_cuts(
         senders = [locations[name] for name in desired.port_blocks[from_block]]
         for receiver in (locations[name] for name in desired.port_blocks[to_block]):
             receiver_ports = numbers(receiver.ports, cut_ports)
-            if receiver.away:  # it has no network namespace now
+            if receiver.has_no_namespace:  # it has no network namespace now
                 continue
             for sender in senders:
                 if sender is receiver:
@@ -118,8 +117,12 @@ def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
     An absent node keeps its last addresses, because it may return with them, unless another node now has
     them.
     """
-    # Absent nodes have no network namespace now (``away``), and are not nodes of another host (``PEER``).
-    absent = {name for name, location in locations.items() if location.away and location.what.way != PEER}
+    # Absent nodes have no network namespace now, and are not nodes of another host (``PEER``).
+    absent = {
+        name
+        for name, location in locations.items()
+        if location.has_no_namespace and location.what.way != PEER
+    }
     taken = {
         address
         for name, location in locations.items()

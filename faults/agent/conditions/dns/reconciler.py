@@ -79,7 +79,7 @@ class DnsDropTable(LeasedTable):
 
     def __init__(self, node: Node, undo: UndoLog) -> None:
         comment = _owner_comment(Owner.name)
-        super().__init__(TABLE, comment, node.place, node.name, rules=f"of {TABLE}", kept=TABLE)
+        super().__init__(TABLE, comment, node.location, node.name, rules=f"of {TABLE}", kept=TABLE)
         self._undo = undo
         self._undo_record = 0
         self.unreported_since: float | None = None
@@ -127,7 +127,7 @@ class DnsReconciler:
         for name, hosts in (wanted or {}).items():
             if name not in self._nodes.all:
                 raise LookupError(f"there is no node {name!r}")
-            if self._nodes[name].place.shared:
+            if self._nodes[name].location.shared:
                 raise ValueError(
                     f"{name}: its network namespace is shared, so a DNS failure would also affect other "
                     "processes"
@@ -162,11 +162,11 @@ class DnsReconciler:
         self._report_drops(name)
         try:
             # Remove the table if the fault has ended or the node has a new network namespace (inode).
-            if table and (not hosts or table.inode != node.place.inode):
+            if table and (not hosts or table.inode != node.location.inode):
                 del self._tables[name]
                 table.remove()
             # The inode is 0 while the node has no namespace.
-            if hosts and node.place.inode:
+            if hosts and node.location.inode:
                 if name not in self._tables:
                     self._tables[name] = DnsDropTable(node, self._undo)
                 self._tables[name].install(hosts, self._lease_expiry - self._now)
@@ -186,7 +186,7 @@ class DnsReconciler:
     def follow(self, node: Node) -> None:
         """Reinstall the table if the node has a new network namespace."""
         table = self._tables.get(node.name)
-        if node.name in self._desired and (table is None or table.inode != node.place.inode):
+        if node.name in self._desired and (table is None or table.inode != node.location.inode):
             for text in self._reconcile(node.name):
                 self._emit("problem", text=text, node=node.name)
 

@@ -58,8 +58,8 @@ class LabInterfaces:
 
     def ends(self, node: Node) -> list[LinkEnd]:
         """Return the routing namespace's interface that leads to the node."""
-        assert isinstance(node.place, LabLocation)
-        node_index = node.place.index
+        assert isinstance(node.location, LabLocation)
+        node_index = node.location.index
         if node_index not in self._interface_by_node:
             # Refresh the cache. The interface that leads to node i is named "v{i}".
             self._interface_by_node = {
@@ -78,7 +78,7 @@ class AttachedInterfaces:
 
     def ends(self, node: Node) -> list[LinkEnd]:
         """Return the node's interfaces except loopback; empty while it has no namespace."""
-        namespace = node.place.namespace
+        namespace = node.location.namespace
         if namespace < 0:
             return []
         with in_namespace(namespace):

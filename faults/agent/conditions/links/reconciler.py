@@ -328,7 +328,7 @@ class LinksReconciler:
 
     def _location_of(self, name: str) -> Location:
         """Return the location of a local node or a peer."""
-        return self._nodes[name].place if name in self._nodes else self._peers[name]
+        return self._nodes[name].location if name in self._nodes else self._peers[name]
 
     def _class_number(self, previous_numbers: Mapping[Key, int], key: Key) -> int:
         """Return the key's existing class number, or allocate one that is not in use or draining."""
@@ -377,7 +377,7 @@ class LinksReconciler:
         node = self._nodes[name]
         if self._interfaces.central:  # one namespace routes all nodes' traffic
             return self._interfaces.ends(node)[0].namespace
-        return node.place.namespace
+        return node.location.namespace
 
     def _serve(self, shaped: ShapedNamespace) -> None:
         """Have the delay engine serve the NFQUEUE queues of a network namespace."""
@@ -444,7 +444,7 @@ class LinksReconciler:
         # With a central routing namespace (the local driver), addresses never change.
         if not self._namespaces or self._interfaces.central:
             return
-        occupied_inodes = {node.place.inode for node in self._nodes.values()}
+        occupied_inodes = {node.location.inode for node in self._nodes.values()}
         vacated = [
             namespace for namespace in self._namespaces.values() if namespace.inode not in occupied_inodes
         ]

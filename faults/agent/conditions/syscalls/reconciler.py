@@ -60,7 +60,7 @@ class SyscallReconciler:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
         # Both kinds of rule need a node that the agent started, not a discovered one.
-        is_local = not node.place.is_discovered
+        is_local = not node.location.is_discovered
         if raw.get("call") == "log":
             is_valid = is_local and node.spec.log and raw.get("text") and raw["do"] in _CRASHES
             if not is_valid:

@@ -51,26 +51,26 @@ class Table:
     """A snapshot of the socket tables of some nodes.
 
     ``ends`` maps each established endpoint to (ms since its last ACK, bytes acknowledged). ``listening`` maps
-    names to sorted ports. ``nodes`` holds the inspected nodes and ``far`` the names of remote nodes, both by
-    index. ``strays`` are endpoints with an unknown peer.
+    names to sorted ports. ``nodes`` holds the inspected nodes and ``remote_nodes`` the names of remote nodes,
+    both by index. ``unmatched_endpoints`` are endpoints with an unknown peer.
     """
 
     at: float
     nodes: Mapping[int, WatchedNode]
     ends: Mapping[End, tuple[int, int]]
     listening: Mapping[str, list[int]]
-    far: Mapping[int, str] = field(default_factory=dict)
-    strays: Sequence[UnmatchedEndpoint] = ()
+    remote_nodes: Mapping[int, str] = field(default_factory=dict)
+    unmatched_endpoints: Sequence[UnmatchedEndpoint] = ()
 
     def graph(self, since: float | None = None) -> dict[str, Any]:
         """Return the peer graph as a ``sockets`` reply. With ``since``, keep only edges with a later ACK.
 
         For a connection to another host only the local endpoint is visible, and it is reported separately in
-        ``far``.
+        ``remote_nodes``.
         """
         edges, half_open = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
-        remote_names = set(self.far.values())
+        remote_names = set(self.remote_nodes.values())
         remote_streams: list[list[Any]] = []
         if remote_names:
             remote_streams = [
@@ -87,7 +87,7 @@ class Table:
                 if max_idle_ms is None or idle_ms <= max_idle_ms
             ],
             "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
-            **({"far": sorted(remote_streams)} if self.far else {}),
+            **({"far": sorted(remote_streams)} if self.remote_nodes else {}),
             "listening": self.listening,
         }
 
@@ -130,7 +130,7 @@ class Table:
         Comparing two such maps is a cheap check for a change of the peer graph's edges. Return None if that
         check would not suffice, because the graph also depends on unknown peers or on other hosts.
         """
-        endpoints_with_unknown_peer, nodes_on_other_hosts = self.strays, self.far
+        endpoints_with_unknown_peer, nodes_on_other_hosts = self.unmatched_endpoints, self.remote_nodes
         if endpoints_with_unknown_peer or nodes_on_other_hosts:
             return None
         stats_by_endpoint = self.ends
@@ -149,21 +149,21 @@ class Table:
         )
 
     def _nat_endpoints(self) -> dict[tuple[int, bytes], UnmatchedEndpoint]:
-        """Index the endpoints with an unknown peer (``strays``) by node index and local port.
+        """Index the endpoints with an unknown peer (``unmatched_endpoints``) by node index and local port.
 
         Destination NAT preserves the client's port, so the other end of the connection can find them by it.
         """
-        return {(endpoint.node, endpoint.port): endpoint for endpoint in self.strays}
+        return {(endpoint.node, endpoint.port): endpoint for endpoint in self.unmatched_endpoints}
 
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
         """Return ``[client, server, ports, bytes]`` for each connection between nodes through a proxy.
 
-        Only the node pairs in ``crossing`` count, in either order. The candidates are ``strays``, the
-        endpoints whose peer address matches no node.
+        Only the node pairs in ``crossing`` count, in either order. The candidates are
+        ``unmatched_endpoints``, the endpoints whose peer address matches no node.
         """
         listening = {node_index: self.listening.get(node.name, ()) for node_index, node in self.nodes.items()}
         relayed = []
-        for client, server in relayed_pairs(self.strays, listening):
+        for client, server in relayed_pairs(self.unmatched_endpoints, listening):
             a, b = self.nodes[client.node].name, self.nodes[server.node].name
             if (a, b) in crossing or (b, a) in crossing:
                 ports = (int.from_bytes(port, "big") for port in (client.port, server.port))
@@ -175,12 +175,14 @@ class Table:
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
         """Yield (node, peer, port key, (ms since the last ACK, bytes acknowledged)) for each TCP endpoint.
 
-        The peer must be an inspected node or a node on another host (``far``). The key is ``PORT>PORT``.
+        The peer must be an inspected node or a node on another host. The key is ``PORT>PORT``.
         """
         nat_endpoints = self._nat_endpoints()
         for (local_id, port, remote_id, peer_port), stats in self.ends.items():
             peer_index = node_of(remote_id)
-            peer = self.nodes[peer_index].name if peer_index in self.nodes else self.far.get(peer_index)
+            peer = (
+                self.nodes[peer_index].name if peer_index in self.nodes else self.remote_nodes.get(peer_index)
+            )
             if peer is not None:
                 name, key = (
                     self.nodes[node_of(local_id)].name,

@@ -16,7 +16,7 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
     A row is ``[node, "in" or "out", server port, client port, remote address in hex, bytes acknowledged,
     bytes received]``.
     """
-    unknown_peer_endpoints, nodes_on_other_hosts = table.strays, table.far
+    unknown_peer_endpoints, nodes_on_other_hosts = table.unmatched_endpoints, table.remote_nodes
     if not nodes_on_other_hosts:
         return []
     ends = {(end.node, end.port, end.peer_port) for end in unknown_peer_endpoints}

@@ -66,7 +66,7 @@ def resolve(
             done({h: outcomes[h] for h in encoded})
 
     temp_server = _Server(loop, nodes, node) if server is None else None
-    address = temp_server.place if temp_server is not None else _parse_server(server or "")
+    address = temp_server.address if temp_server is not None else _parse_server(server or "")
     queries: list[_DnsQuery] = []
     try:
         for host, name in encoded.items():
@@ -89,10 +89,10 @@ class _Server:
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, node: WatchedNode) -> None:
         self._loop = loop
-        self.place = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}.53", PORT
+        self.address = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}.53", PORT
         self._sock = nodes.open(node, socket.AF_INET, socket.SOCK_DGRAM)
         try:
-            self._sock.bind(self.place)
+            self._sock.bind(self.address)
         except OSError as error:
             self._sock.close()
             raise Refused(

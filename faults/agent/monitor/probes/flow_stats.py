@@ -27,7 +27,7 @@ class Flow:
     b: str
     sent: int = 0
     unsent: int = 0
-    came: dict[int, int] = field(default_factory=dict)  # number → copies
+    received_copies: dict[int, int] = field(default_factory=dict)  # number → copies
     order: list[int] = field(default_factory=list)  # sequence numbers in order of first arrival
     delays: list[tuple[float, float]] = field(default_factory=list)  # (arrival, delay)
     corrupted: int = 0
@@ -39,9 +39,9 @@ class Flow:
 
         ``head`` is its verified header, ``number`` its sequence number, and ``sent`` its send time.
         """
-        # ``came`` counts the copies of each packet. Only the first copy enters the other statistics.
-        self.came[number] = self.came.get(number, 0) + 1
-        if self.came[number] == 1:
+        # Only the first copy enters the other statistics.
+        self.received_copies[number] = self.received_copies.get(number, 0) + 1
+        if self.received_copies[number] == 1:
             self.order.append(number)
             self.delays.append((now, now - sent))
             self.corrupted += data != packet(head, len(data))
@@ -54,11 +54,11 @@ class Flow:
             if not any(stall_start <= at <= stall_end for stall_start, stall_end in stalls)
         )
         mostly_stalled = len(reliable_delays) < len(self.delays) / 2
-        # ``came`` counts the copies received by sequence number, and ``doubt`` is a warning.
+        # ``received_copies`` counts the copies received by sequence number, and ``doubt`` is a warning.
         return {
             "sent": self.sent,
-            "received": len(self.came),
-            "duplicated": sum(copies > 1 for copies in self.came.values()),
+            "received": len(self.received_copies),
+            "duplicated": sum(copies > 1 for copies in self.received_copies.values()),
             "reordered": self._count_reordered(),
             "corrupted": self.corrupted,
             "delay_s": {

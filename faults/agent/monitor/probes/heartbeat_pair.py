@@ -21,11 +21,11 @@ _EARLY_S = 0.005  # tolerance for tick jitter, which would otherwise postpone a 
 class Heartbeat:
     """A heartbeat's send time (None if unknown), also in the monitor process's stall-free own time."""
 
-    __slots__ = ("arrived", "cut", "doubt", "own", "sent")
+    __slots__ = ("arrived", "cut", "is_uncertain", "own", "sent")
 
     def __init__(self, sent: float | None, own: float, cut: bool = False) -> None:
         self.sent, self.own, self.cut = sent, own, cut
-        self.arrived = self.doubt = False
+        self.arrived = self.is_uncertain = False
 
 
 class Pair:
@@ -150,7 +150,7 @@ class Pair:
         ``own`` is the current time, excluding stalls. A pair becomes unreachable after ``row`` consecutive
         losses, or after one loss that a fault explains.
 
-        ``through`` is the last reported reachability. A heartbeat's ``doubt`` means that local overload may
+        ``through`` is the last reported reachability. ``is_uncertain`` means that local overload may
         have lost it, and ``cut`` that a fault was dropping the pair's heartbeats.
         """
         overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
@@ -164,7 +164,7 @@ class Pair:
             self.first += 1
             if beat.arrived:
                 self.missing, self.since = 0, beat.sent
-            elif beat.doubt:
+            elif beat.is_uncertain:
                 continue
             else:
                 self.missing += 1

@@ -331,7 +331,7 @@ class Heartbeats:
             except OSError as error:  # counts as loss, unless local overload caused it
                 # ``OURS`` are the errors of local overload, which make the heartbeat uncertain.
                 if error.errno in OURS:
-                    beat.doubt, self._steady_since = True, sent_at
+                    beat.is_uncertain, self._steady_since = True, sent_at
         if pair.b in self._nodes.remote:
             pair.forget()  # the receiver's host evaluates it
 
@@ -372,4 +372,4 @@ class Heartbeats:
             for pair in self._pairs:
                 if (pair.b, pair.protocol) == receiver:
                     for beat in pair.waiting:
-                        beat.doubt = True
+                        beat.is_uncertain = True

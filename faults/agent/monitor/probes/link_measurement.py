@@ -252,7 +252,7 @@ class _Measurement:
 
     def _all_arrived(self, now: float) -> bool:
         """Return whether every flow has received as many distinct packets as it has sent."""
-        return all(len(flow.came) >= flow.sent for flow in self._flows)
+        return all(len(flow.received_copies) >= flow.sent for flow in self._flows)
 
     def _wait_for_packets(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
         """Wait for packets in flight, extending the deadline by any stalls."""
@@ -291,7 +291,7 @@ class _Measurement:
         duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
         # Send faster on lossy links, so that the packets that survive still exceed the limit.
         delivery_ratio = min(
-            len(measured.came) / measured.sent if measured.sent else 0.0 for measured in flows
+            len(measured.received_copies) / measured.sent if measured.sent else 0.0 for measured in flows
         )
         offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
         packets_per_s = min(offered_bit_s, _MAX_TRAIN_BIT_S) / packet_bits

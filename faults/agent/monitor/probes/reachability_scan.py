@@ -53,14 +53,16 @@ class ScanResult:
 
 
 class _Group:
-    """The nodes of a scan, with their sockets and prebuilt messages. ``far`` indexes remote nodes."""
+    """The nodes of a scan, with their sockets and prebuilt messages."""
 
     def __init__(self, nodes: list[WatchedNode], socks: list[socket.socket | None]) -> None:
         """Prepare a scan of these nodes. ``socks`` has None for remote nodes and those without an address."""
         self.names = [node.name for node in nodes]
         # The positions of the nodes on other hosts, which have negative indexes.
-        self.far = {i for i, node in enumerate(nodes) if node.index < 0}
-        self.numbers = [zlib.crc32(name.encode()) for name in self.names] if self.far else range(len(nodes))
+        self.remote_indexes = {i for i, node in enumerate(nodes) if node.index < 0}
+        self.numbers = (
+            [zlib.crc32(name.encode()) for name in self.names] if self.remote_indexes else range(len(nodes))
+        )
         """Sender IDs, which are the same on every host."""
         self.hosts = [(node.address, node.port(PORT)) for node in nodes]
         self.socks = socks
@@ -69,7 +71,7 @@ class _Group:
 
     def unseen(self) -> list[tuple[int, int]]:
         """Return the (local sender, remote receiver) pairs, whose arrivals only other hosts see."""
-        remote = self.far
+        remote = self.remote_indexes
         local = [position for position in range(len(self.names)) if position not in remote]
         return [(sender, receiver) for sender in local for receiver in remote]
 
@@ -91,7 +93,7 @@ class ReachabilityScanner:
         self._queued_scans: list[Callable[[], None]] = []
         self._busy = False
         self.latest: ScanResult | None = None
-        self.patience = ProbeTolerances()
+        self.tolerances = ProbeTolerances()
         nodes.on_change(self._on_nodes_changed)
 
     def scan(
@@ -149,8 +151,8 @@ class ReachabilityScanner:
         nodes += [member for member in remote.values() if names is None or member.name in names]
         key = tuple(member.name for member in nodes)
         group = self._groups.get(key)
-        # Only remote nodes (``far``) should lack a socket. If a local one does, try to open it again.
-        if group is None or group.socks.count(None) > len(group.far):
+        # Only remote nodes should lack a socket. If a local one does, try to open it again.
+        if group is None or group.socks.count(None) > len(group.remote_indexes):
             for node in nodes:
                 if node.name not in self._socks and node.name not in remote:
                     # A node without its address is unreachable in both directions.
@@ -164,8 +166,8 @@ class ReachabilityScanner:
     ) -> Task[ScanResult]:
         """Send a datagram between all pairs, wait, retry missing ones if warranted, and return the result.
 
-        ``mark`` is the scan's ID, which all hosts share. ``group.far`` has the indexes of nodes on other
-        hosts, and ``patience`` the tolerances for injected delay and loss.
+        ``mark`` is the scan's ID, which all hosts share. ``group.remote_indexes`` has the indexes of nodes on
+        other hosts, and ``tolerances`` the tolerances for injected delay and loss.
         """
         group = self._group(names)  # bind first: other hosts may start slightly earlier
         for pair, route in self.routes.items():
@@ -175,16 +177,18 @@ class ReachabilityScanner:
             yield start_at
             self._check_namespaces(group)
         started_at = monotonic()
-        wait_s += self.patience.slack(group.names) + (APART_S if group.far else 0.0)
-        arrivals = _Arrivals(group.numbers, group.far, random.getrandbits(31) if mark is None else mark)
+        wait_s += self.tolerances.slack(group.names) + (APART_S if group.remote_indexes else 0.0)
+        arrivals = _Arrivals(
+            group.numbers, group.remote_indexes, random.getrandbits(31) if mark is None else mark
+        )
         drops_before = group.drops()
         local_loss = False
         slice_end = monotonic() + SLICE_S
-        for sender in [sender for sender in range(len(group.names)) if sender not in group.far]:
+        for sender in [sender for sender in range(len(group.names)) if sender not in group.remote_indexes]:
             failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
             # ``OURS`` are the send errors caused by local overload.
             local_loss = local_loss or any(code in OURS for _, code in failed)
-            for receiver in group.far:
+            for receiver in group.remote_indexes:
                 self._send_routed(group, arrivals, sender, receiver)
             if monotonic() >= slice_end:
                 self._drain(group, arrivals)
@@ -194,7 +198,7 @@ class ReachabilityScanner:
         yield from self._wait_for_arrivals(group, arrivals, wait_s)
         local_loss = local_loss or drops_before != group.drops()
         # Retry only after local overload or with tolerances. ``unseen`` pairs have a remote receiver.
-        missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.patience else []
+        missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.tolerances else []
         retries = [
             (pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))
         ]
@@ -224,7 +228,7 @@ class ReachabilityScanner:
 
     def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a pair whose first datagram is missing."""
-        _, loss_streak = self.patience.of(group.names[pair[0]], group.names[pair[1]])
+        _, loss_streak = self.tolerances.of(group.names[pair[0]], group.names[pair[1]])
         # Send enough to reach the pair's consecutive-loss threshold, and at least one after local overload.
         return min(max(loss_streak - 1, int(local_loss)), _MAX_RETRIES)
 

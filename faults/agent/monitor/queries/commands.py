@@ -101,7 +101,7 @@ class Run(Exchange):
 
     def start(self) -> None:
         """Start the command, or complete the query with the reason for the failure."""
-        loop, program = self._commands.loop, self.question.words[0]
+        loop, program = self._commands.loop, self.query.argv[0]
         self.started_at = monotonic()  # the timeout counts from the start, not from the time in the queue
         # The (read end, write end) of stdout and of stderr.
         pipes = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
@@ -109,7 +109,7 @@ class Run(Exchange):
             os.set_blocking(write_fd, True)
         try:
             self._child = spawn(
-                self._commands.nodes, self.question, subprocess.DEVNULL, *(child_fd for _, child_fd in pipes)
+                self._commands.nodes, self.query, subprocess.DEVNULL, *(child_fd for _, child_fd in pipes)
             )
         except (OSError, Refused) as error:
             for read_fd, _ in pipes:
@@ -202,7 +202,7 @@ def spawn(
     """Start a program in a node's network namespace. Raises OSError, or Refused if it has none."""
     with nodes.inside(nodes.get(command.node)), new_pid_namespace(), default_file_limit():
         child = subprocess.Popen(
-            command.words,
+            command.argv,
             stdin=stdin,
             stdout=stdout,
             stderr=stderr,

@@ -35,13 +35,13 @@ class _GrpcConnection(Connection):
     @property
     def is_streaming(self) -> bool:
         """Whether the current call is a stream that has delivered a message."""
-        return self.current is not None and self.current.question.is_stream and bool(self._session.messages)
+        return self.current is not None and self.current.query.is_stream and bool(self._session.messages)
 
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
         """Start a call on this idle connection, connecting first if necessary."""
         assert isinstance(exchange, _Call)
         self.current, exchange.connection = exchange, self
-        self._session.start(exchange.question)
+        self._session.start(exchange.query)
         self._unsent += self._session.output()
         if self.sock is None:
             self._connect(node)
@@ -66,7 +66,7 @@ class _GrpcConnection(Connection):
         self._unsent += session.output()
         if exchange is not None and session.outcome is not None:
             # A ``once`` query has a connection of its own, which is not reused.
-            keep_alive = not session.is_closing and not exchange.question.once
+            keep_alive = not session.is_closing and not exchange.query.once
             self._complete(QueryResult(monotonic(), *session.outcome), keep_alive)
         elif not data or session.is_refused or (session.is_closing and exchange is None):
             self._broken("reset")

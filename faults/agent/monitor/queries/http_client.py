@@ -46,8 +46,8 @@ class Connection:
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
         """Send a request. The connection must be idle."""
         self.current = exchange
-        max_body_bytes = exchange.question.most or MAX_BODY
-        self._unsent = exchange.question.data
+        max_body_bytes = exchange.query.max_response_bytes or MAX_BODY
+        self._unsent = exchange.query.data
         self._response = Response(max_body_bytes)
         if self.sock is None:
             self._connect(node)
@@ -145,9 +145,7 @@ class Connection:
             redirect_note = (
                 f"it redirects to {response.redirect_location}" if response.redirect_location else ""
             )
-            keep_alive = (
-                response.keep_alive and bool(data) and not self._unsent and not exchange.question.once
-            )
+            keep_alive = response.keep_alive and bool(data) and not self._unsent and not exchange.query.once
             self._complete(
                 QueryResult(monotonic(), response.status, response.body, redirect_note), keep_alive
             )
@@ -166,7 +164,7 @@ class Connection:
             self._fetcher.submit(queued)
 
     def _has_response(self) -> bool:
-        return self._response.begun
+        return self._response.has_data
 
     def _broken(self, reason: str) -> None:
         """Handle a premature close of the connection: retry the current request, or fail it with ``reason``.
@@ -214,7 +212,7 @@ class Connection:
             and current.done is None
             and (self.next is None or self.next.done is None)
             and self._connected
-            and current.question == query
+            and current.query == query
         )
 
     @property
@@ -257,23 +255,23 @@ class HttpClient:
         if exchange.done is None:
             return
         try:
-            node = self.nodes.get(exchange.question.node)
+            node = self.nodes.get(exchange.query.node)
         except Refused:
             exchange.settle(QueryResult(monotonic(), why="unreachable"))
             return
-        endpoint = exchange.question.endpoint
+        endpoint = exchange.query.endpoint
         connections = self._pool.setdefault(endpoint, [])
         # Close the stuck connections that carry only abandoned requests.
         for connection in [pooled for pooled in connections if pooled.is_stuck]:
             connection.close()
         # Use an idle connection, or queue behind an identical abandoned request. A ``once`` query always gets
         # a new connection, so that it is never sent twice.
-        reusable: list[Connection] = [] if exchange.question.once else connections
+        reusable: list[Connection] = [] if exchange.query.once else connections
         for connection in reusable:
             if connection.current is None:
                 connection.ask(node, exchange)
                 return
-            if connection.has_abandoned_request(exchange.question):
+            if connection.has_abandoned_request(exchange.query):
                 connection.next = exchange
                 return
         if len(connections) >= _MAX_CONNECTIONS:

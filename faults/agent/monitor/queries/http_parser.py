@@ -104,7 +104,7 @@ class Response:
         self.keep_alive = False
 
     @property
-    def begun(self) -> bool:
+    def has_data(self) -> bool:
         """Whether any bytes have been received."""
         return self._in_body or bool(self._data)
 

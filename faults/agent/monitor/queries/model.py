@@ -40,7 +40,7 @@ class HttpQuery:
     host: str
     port: int
     data: bytes
-    most: int | None = None
+    max_response_bytes: int | None = None
     """The maximum response size in bytes, if it exceeds the default."""
     tls: TlsClient | None = None
     once: bool = False
@@ -57,7 +57,7 @@ class NodeCommand:
     """A command to run in a node's network namespace. ``env`` extends the agent's environment."""
 
     node: str
-    words: tuple[str, ...]
+    argv: tuple[str, ...]
     env: Mapping[str, str]
     cwd: str | None = None
 
@@ -118,10 +118,10 @@ class QueryResult:
 class Exchange:
     """A query in flight. ``done`` is called at most once."""
 
-    __slots__ = ("done", "question", "started_at")
+    __slots__ = ("done", "query", "started_at")
 
     def __init__(self, asked: Any, done: Callable[[QueryResult], None]) -> None:
-        self.question = asked
+        self.query = asked
         self.started_at = monotonic()
         self.done: Callable[[QueryResult], None] | None = done
 
@@ -163,12 +163,12 @@ class Entry:
         self.may_skip_rounds = self.by_height or self.every is not None
         """Whether the query may skip rounds."""
         # A query by height is validated with the height 0.
-        self.question = self.of(height=0) if self.by_height else self._parse_query(described)
+        self.query = self.of(height=0) if self.by_height else self._parse_query(described)
 
     @property
     def is_incomplete(self) -> bool:
         """Whether the query lacks a parameter or its serialized request."""
-        query = self.question
+        query = self.query
         return isinstance(query, PendingQuery) or (isinstance(query, GrpcQuery) and not query.data)
 
     def of(self, height: int | str, call: Mapping[str, Any] | None = None) -> Query:
@@ -339,7 +339,7 @@ def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
         http.host,
         http.port,
         data,
-        most=None,
+        max_response_bytes=None,
         tls=http.tls,
         once=http.once or not data,  # without a message, the query only tests a new connection
         headers=tuple(headers.items()),

@@ -79,7 +79,7 @@ class QueryRouter:
         if not entries:
             timer.cancel()
             done({})
-        exchanges += [self.ask(entry.question, timeout, callback_for(key)) for key, entry in entries.items()]
+        exchanges += [self.ask(entry.query, timeout, callback_for(key)) for key, entry in entries.items()]
 
     def close(self) -> None:
         """Kill all commands and close all connections."""

@@ -32,7 +32,7 @@ class Rollout:
         may_fail: Callable[[str, str], bool] = lambda container, workload: False,
     ) -> None:
         self._namespace, self._groups = namespace, groups
-        self._report, self._meanwhile = report, meanwhile
+        self._report, self._while_waiting = report, meanwhile
         self._may_fail = may_fail
         self._reported: set[str] = set()
         self._pods: list[Json] = []
@@ -52,7 +52,7 @@ class Rollout:
 
         def tick() -> None:
             nonlocal next_poll_at
-            self._meanwhile()
+            self._while_waiting()
             if time.monotonic() < next_poll_at:
                 return
             self._report_first_cause(self._poll())
@@ -135,7 +135,7 @@ class Rollout:
                 return ""
             return check(self._namespace, pod) or f"{image} was not pulled"
 
-        self._namespace.wait(pending, self._meanwhile)
+        self._namespace.wait(pending, self._while_waiting)
         cluster.delete(PODS, pod["metadata"]["name"], namespace, gracePeriodSeconds=0)
         _, digest = pods.read(pod).images["pull"]
         return digest
@@ -154,7 +154,7 @@ class Rollout:
             return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
 
         with self._marking_node_crashes():
-            self._namespace.wait(poll, self._meanwhile)
+            self._namespace.wait(poll, self._while_waiting)
 
     def _poll(self) -> list[str]:
         """Fetch the pods, start those that need not be held back, and describe why any are not running."""
