@@ -43,7 +43,7 @@ def class_tests(source):
     return imported & tested
 
 
-def test_only_feature_modules_test_for_a_fault_or_predicate_class():
+def test_only_feature_modules_branch_on_a_specific_fault_or_predicate_class():
     names, found = subclass_names(), {}
     importing = re.compile(rf"^\s*(from \S+ import .*)?\b({'|'.join(names)})(,.*)?$", re.M)
     for file in [*ROOT.glob("runner/**/*.py"), *ROOT.glob("faults/*.py")]:

@@ -47,7 +47,7 @@ def test_the_documented_output_is_what_the_judge_prints(verdict, recordings):
 
 
 @pytest.mark.parametrize("verdict", VERDICTS)
-def test_the_recording_is_of_the_documented_scenario_and_command(verdict, recordings):
+def test_each_recorded_example_run_uses_the_scenario_and_options_shown_in_the_docs(verdict, recordings):
     _, _, file, *options = shlex.split(example(verdict)[1])
     values = dict(zip(options[::2], options[1::2], strict=True))
     documented = load(

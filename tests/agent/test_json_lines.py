@@ -12,7 +12,9 @@ from faults.agent.event_loop import Loop
 
 
 @pytest.mark.parametrize("line", [b"123456789", b"123456789\n"])
-def test_buffer_limit_counts_the_newline(monkeypatch: pytest.MonkeyPatch, line: bytes) -> None:
+def test_trailing_newline_counts_towards_the_write_buffer_limit(
+    monkeypatch: pytest.MonkeyPatch, line: bytes
+) -> None:
     monkeypatch.setattr(json_lines, "_MAX_BUFFERED_BYTES", 100)
     breaks: list[bool] = []
     ours, stalled_reader = socket.socketpair()

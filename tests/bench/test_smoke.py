@@ -52,7 +52,7 @@ MARKS = {
 @pytest.mark.long
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, pytest.mark.root)) for n in NAMES])
-def test_benchmark_runs(name):
+def test_each_benchmark_exits_0_and_prints_a_measurement(name):
     command = [sys.executable, str(HERE / f"bench_{name}.py"), *SMALL.get(name, "").split()]
     env = {**os.environ, "PATH": path()}
     done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)

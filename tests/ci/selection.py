@@ -60,7 +60,7 @@ SLOW_FILES = (
 FULL_ONLY = (
     # Further scenarios of networks that have a whole trial in .ci/run.
     *variants("networks/test_cometbft.py::test_shipped_scenario_holds", "f f-plus-one clock split wiped"),
-    *variants("networks/test_etcd.py::test_power_loss", "default no-fsync"),
+    *variants("networks/test_etcd.py::test_power_loss_scenario*", "default no-fsync"),
     *variants("networks/test_etcd.py::test_shipped_scenario_holds", "halves f f-plus-one clock"),
     "networks/test_cometbft.py::test_every_preset_fact_tracks_changes_in_the_network",
     "networks/test_reported_peers.py::test_peer_lists_follow",
@@ -69,7 +69,7 @@ FULL_ONLY = (
     "networks/test_etcd.py::test_shipped_operations",
     "networks/test_known_bugs.py",
     "networks/test_registers.py",
-    "runner/workload/test_linearizability.py::test_porcupine_agrees[many]",
+    "runner/workload/test_linearizability.py::test_linearizability_checker_agrees_with_porcupine*[many]",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",
     "networks/test_geth.py::test_shipped",
     "networks/test_geth.py::test_signed_raw",
@@ -97,14 +97,14 @@ FULL_ONLY = (
     "system/test_deploy.py::test_the_shipped_gate",
     *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),
     *variants(
-        "system/test_compose_failures.py::test_a_failure_prevents_the_launch",
+        "system/test_compose_failures.py::test_a_failure_of_any_container_or_hook_prevents_the_launch",
         "node-* helper-* init-* pre_start-* post_start-deployment post_start-fault one_shot-deployment "
         "one_shot-upgrade sidecar-deployment sidecar-fault",
     ),
     "system/test_compose_failures.py::test_an_allowed",
     "system/test_compose_failures.py::test_stop_hooks*[passes]",
     "system/test_compose_failures.py::test_the_run_waits*[passes]",
-    "system/test_compose_failures.py::test_a_service_outlasts",
+    "system/test_compose_failures.py::test_a_service_that_outlasts",
     "system/test_compose_failures.py::test_an_optional",
     "system/test_compose_starts.py::test_a_partition",
     "system/test_compose_starts.py::test_a_replaced_node",
@@ -150,7 +150,7 @@ FULL_ONLY = (
         "upgrade-exporter upgrade-proxy upgrade-indexer upgrade-schema upgrade-seed",
     ),
     "cluster/test_container_failures.py::test_an_",
-    "cluster/test_container_failures.py::test_a_job_outlasts",
+    "cluster/test_container_failures.py::test_a_job_that_outlasts",
     "cluster/test_container_failures.py::test_a_pod_that_never",
     "cluster/test_incluster.py::test_gate_runs_in_several_pods_and_resumes_after_an_interruption",
     "cluster/test_kubernetes_gate.py::test_same_pod_can_be_killed_in_consecutive_trials_without_being",
@@ -244,5 +244,5 @@ FULL_ONLY = (
     "fuzz/test_fuzz.py::test_coverage_guided_fuzzing_finds_no_failure",
     "runner/exporters/test_opensearch.py",
     "runner/exporters/test_otlp.py::test_real_collector_accepts_every_signal_it_has_a_pipeline_for",
-    "bench/test_smoke.py::test_benchmark_runs",
+    "bench/test_smoke.py::test_each_benchmark_exits_0",
 )

@@ -9,7 +9,7 @@ _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
     "deploy": "system/test_deploy.py::test_the_shipped_gate",
-    "known-bugs": "networks/test_known_bugs.py::test_scenario_reproduces_its_symptom[{name}]",
+    "known-bugs": "networks/test_known_bugs.py::test_scenario_reproduces_the_symptom*[{name}]",
     "spacemesh/live": "networks/test_spacemesh_live.py::test_planned_fault*[{name}]",  # not run in CI
     "ethereum": "networks/test_ethereum.py::test_planned_first_fault*[{name}]",  # not run in CI
     "kubernetes": "cluster/test_scenarios.py::test_shipped_kubernetes_scenarios_hold",  # the whole folder

@@ -84,7 +84,7 @@ def test_false_passes_and_pure_tests_are_never_retried(ci, tmp_path):
     assert {file.read_text() for file in tmp_path.glob("once*")} == {"x"}
 
 
-def test_skips_second_failures_and_collection_errors_fail(ci):
+def test_unlisted_skips_failed_retries_and_collection_errors_fail_ci(ci):
     done = ci(
         "def test_a(): pytest.skip('no etcd')",
         "pytest.skip('no browser', allow_module_level=True)",
@@ -105,11 +105,11 @@ def test_a_retry_does_not_excuse_tests_that_never_ran(ci):
     assert "1 tests did not run" in done.stdout
 
 
-def test_a_failed_installation_fails(tmp_path):
+def test_ci_fails_if_pytest_leaves_no_record_of_its_run(tmp_path):
     assert review(tmp_path / "record", 1) == ["pytest did not start or did not finish (exit code 1)"]
 
 
-def test_an_allowed_skip_needs_both_its_test_and_its_reason():
+def test_a_skip_is_allowed_only_if_both_test_id_and_reason_match_the_allowlist():
     test, reason = "tests/conformance/test_contract.py::test_a[local]", "this driver does not claim: held"
     assert skips.allowed(test, reason)
     assert not skips.allowed(test, "dockerd does not run here")

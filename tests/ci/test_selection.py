@@ -37,17 +37,17 @@ def test_every_shipped_scenario_has_a_test(collected):
     assert unmatched(by_scenario().values(), collected) == [], "add the test, or see tests/ci/shipped.py"
 
 
-def test_a_new_scenario_without_a_test_is_noticed(collected, tmp_path):
+def test_a_new_scenario_without_a_test_is_reported_as_unmatched(collected, tmp_path):
     (tmp_path / "etcd").mkdir()
     (tmp_path / "etcd/new.yaml").write_text("seatrial: 1\n")
     assert len(unmatched(by_scenario(tmp_path).values(), collected)) == 1
 
 
-def test_the_lists_have_no_stale_entry(collected):
+def test_every_full_only_and_slow_files_pattern_matches_a_test(collected):
     assert unmatched([*FULL_ONLY, *SLOW_FILES], collected) == []
 
 
-def test_every_run_covers_each_driver_and_network(collected):
+def test_default_ci_selection_has_a_whole_trial_for_each_driver_and_network(collected):
     full_only = matcher(FULL_ONLY)
     selected = [test for test in collected if not full_only.match(test)]
     assert unmatched(WHOLE_TRIALS, selected) == []

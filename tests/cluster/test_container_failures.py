@@ -231,7 +231,7 @@ def test_any_failed_container_prevents_the_launch(
 @pytest.mark.parametrize(
     ("signal", "cause"), [("USR1", "failed"), ("", "unfinished")], ids=["fails", "hangs"]
 )
-def test_a_job_outlasts_the_run_and_blocks_the_launch_if_it_then_fails_or_hangs(
+def test_a_job_that_outlasts_the_run_blocks_the_launch_if_it_then_fails_or_hangs(
     project: Project,  # noqa: F811
     cluster: Cluster,
     signal: str,

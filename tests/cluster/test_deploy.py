@@ -83,7 +83,7 @@ def test_no_secret_is_uploaded(project: Project, field: str, code: int) -> None:
         project.call("verify", str(copy))
 
 
-def test_foreign_namespaces_and_clusters_are_left_alone(
+def test_removal_refuses_an_unlabelled_namespace_or_a_different_cluster(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
@@ -155,7 +155,7 @@ def test_a_restarted_container_does_not_hide_a_crash(project: Project) -> None:
     assert "etcd-0 exited unexpectedly" in project.call(*RUN, code=1)
 
 
-def test_a_crash_during_the_deployment_is_not_hidden(project: Project) -> None:
+def test_a_crash_during_the_deployment_makes_the_run_inconclusive(project: Project) -> None:
     file = project.folder / "statefulset.yaml"
     script = "[ -f /data/failed ] || { : > /data/failed; exit 7; }; exec etcd"
     file.write_text(file.read_text().replace("[etcd]", f"[sh, -c, '{script}']"))

@@ -145,7 +145,9 @@ def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path)
     assert (healed.returncode, trial.returncode) == (0, 0), output
 
 
-def test_heal_of_one_dead_run_leaves_the_namespace_of_another(cluster: Cluster, tmp_path: Path) -> None:
+def test_heal_of_one_dead_run_keeps_the_namespace_lock_of_another_run(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     def heal(folder: Path) -> list[str]:
         argv = [sys.executable, "-m", "runner.cli.main", "heal", str(folder / "runs"), "--json"]
         env = {**os.environ, "KUBECONFIG": str(cluster.kubeconfig)}

@@ -104,7 +104,7 @@ def test_grpc_errors_and_exceeded_limits_are_reported_with_their_cause(node, tmp
 
 
 @on("local")
-def test_grpc_reports_a_silent_node_and_reconnects(node):
+def test_grpc_query_reports_refusal_or_timeout_and_succeeds_after_a_node_restart(node):
     assert node.call() == "0 refused"
     with node.serving() as server:
         assert node.call()["block_hash"] == "h0"
@@ -134,7 +134,7 @@ def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
 
 
 @on("local")
-def test_the_released_grpc_relay_works_and_does_not_blame_its_own_delay_on_the_node(
+def test_the_released_grpc_relay_forwards_calls_and_reports_its_own_delay_as_relay_late(
     sessions, tmp_path, monkeypatch
 ):
     node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0

@@ -67,7 +67,7 @@ def enclave(monkeypatch, tmp_path):
         docker.docker("network", "rm", f"kt-{name}", check=False)
 
 
-def test_participants_are_partitioned_and_one_client_is_restarted(enclave: str, tmp_path: Path):
+def test_partition_splits_whole_participants_and_a_crash_targets_one_client(enclave: str, tmp_path: Path):
     file = tmp_path / "enclave.yaml"
     file.write_text(SCENARIO.replace("ENCLAVE", enclave))
     done = seatrial("run", str(file), "--brief", "--out", str(tmp_path / "runs"), within_s=200)

@@ -193,7 +193,7 @@ def test_target_survives_tracers_that_are_killed_while_patching(result_of: Of) -
 
 
 @pytest.mark.parametrize("jumps", ["0", "1"])
-def test_partial_patch_is_completed_or_removed(result_of: Of, jumps: str) -> None:
+def test_partial_vdso_patch_is_completed_or_removed(result_of: Of, jumps: str) -> None:
     seen = result_of("half_done")[jumps]
     assert_all_clocks(seen["bent"], Line(HOUR))
     assert (seen["restored"], seen["untouched"]) == (True, True)

@@ -31,7 +31,7 @@ UNITS = {"layer": 15.0}
         ("clock_error > 50ms", -0.2, True),
     ],
 )
-def test_bounds_evaluate_to_the_expected_result(bound, value, holds):
+def test_bounds_compare_numbers_booleans_strings_blocks_and_durations(bound, value, holds):
     assert compare(parse_bound(bound), value, UNITS).holds is holds
 
 

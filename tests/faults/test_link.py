@@ -55,7 +55,7 @@ def test_overlapping_node_sets_shape_each_link_once():
 
 
 @given(st.frozensets(st.sampled_from(NAMES)), st.frozensets(st.sampled_from(NAMES)))
-def test_bidirectional_links_lists_each_link_once(one, two):
+def test_links_between_two_node_sets_are_listed_once_in_each_direction(one, two):
     found = [(a, b) for sources, targets in bidirectional_links(one, two) for a in sources for b in targets]
     assert sorted(found) == sorted({(a, b) for x in one for y in two for a, b in ((x, y), (y, x))})
 

@@ -43,7 +43,7 @@ def test_fuzzer_generates_both_valid_and_invalid_scenarios():
 
 
 @pytest.mark.lab
-def test_an_agent_survives_hostile_requests():
+def test_an_agent_keeps_responding_to_fuzzed_requests():
     found = hostile_requests(7, 400)
     assert sum(found.values()) == 400
     assert found["done"] > 10

@@ -44,7 +44,7 @@ def test_shipped_operations_hold_unless_the_removed_member_panics(trial, name):
 
 @pytest.mark.root
 @pytest.mark.parametrize(("flag", "code"), [("", 0), ("--unsafe-no-fsync", 1)], ids=["default", "no-fsync"])
-def test_power_loss(trial, tmp_path, flag, code):
+def test_power_loss_scenario_holds_unless_fsync_is_disabled(trial, tmp_path, flag, code):
     here = shutil.copytree(SCENARIOS, tmp_path / "etcd")
     member = here / "member.sh"
     member.write_text(f"{member.read_text().rstrip()} {flag}\n")

@@ -67,7 +67,7 @@ def run(trial, name, program, *options):
 
 
 @pytest.mark.parametrize("name", SYMPTOMS)
-def test_scenario_reproduces_its_symptom(trial, name):
+def test_scenario_reproduces_the_symptom_of_its_known_bug(trial, name):
     program, symptom = SYMPTOMS[name]
     for _ in range(ATTEMPTS):
         ended, logs = run(trial, name, program)

@@ -47,7 +47,7 @@ def test_concurrent_requests_share_one_build(program_cache, tmp_path):
     )
 
 
-def test_another_version_is_built_beside_the_old_one(program_cache, monkeypatch):
+def test_building_a_new_program_version_keeps_the_old_version(program_cache, monkeypatch):
     old = program_installer.get("cometbft").resolve()
     newer = program_installer.GoProgram("example.org/cometbft", "v9.9.9", "a moment")
     monkeypatch.setitem(program_installer.PROGRAMS, "cometbft", newer)
@@ -71,7 +71,7 @@ def test_missing_go_toolchain_is_reported(program_cache):
 
 
 @pytest.mark.quick
-def test_example_hints_install_the_tested_programs_without_the_checkout():
+def test_install_hints_in_the_examples_match_the_commands_of_the_program_installer():
     files = bundled_examples.root().glob("*/network.yaml")
     # CI installs no Ethereum clients: it replays their recordings.
     networks = [yaml.safe_load(file.read_text()) for file in files if file.parent.name != "ethereum"]

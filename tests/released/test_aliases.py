@@ -39,7 +39,7 @@ def test_no_module_alias_shadows_an_existing_source_file():
     assert [p for p in paths if p.with_suffix(".py").exists() or (p / "__init__.py").exists()] == []
 
 
-def test_the_source_uses_no_old_path():
+def test_the_source_imports_no_module_by_its_deprecated_path():
     """The agent is delivered to hosts without the alias table."""
     for file in [*ROOT.glob("runner/**/*.py"), *ROOT.glob("faults/**/*.py")]:
         assert MODULES.keys().isdisjoint(re.findall(r"from ([\w.]+) import", file.read_text())), file
@@ -53,14 +53,14 @@ def test_the_source_uses_no_old_path():
         "import runner.gates.decision; m = runner.gates.decision",
     ],
 )
-def test_each_form_of_import_works_in_a_new_process(code):
+def test_each_import_syntax_resolves_a_module_alias_in_a_new_process(code):
     output = subprocess.check_output(
         [sys.executable, "-c", f"{code}; print(m.__name__)"], text=True, cwd=ROOT
     )
     assert output.strip() == MODULES["runner.gates.decision"]
 
 
-def test_an_unknown_name_is_still_an_error():
+def test_importing_an_undefined_name_from_a_module_alias_raises_import_error():
     with pytest.raises(ImportError):
         from runner.networks.ways import no_such_name  # noqa: F401
 

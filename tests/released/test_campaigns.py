@@ -39,7 +39,7 @@ def test_summary_and_report_read_the_campaigns_of_each_release(release, kind, tm
     assert run in (stored / "page.html").read_text()
 
 
-def test_the_signed_gate_verifies_and_uncovered_files_are_named(stored, capsys):
+def test_verify_accepts_an_unmodified_signed_gate_and_lists_files_outside_its_manifest(stored, capsys):
     words = ["verify", str(stored / SIGNED), "--signers", str(stored / "allowed_signers")]
     assert called(*words) == 0
     assert "not covered by the manifest: report.html, trials/*/" in capsys.readouterr().out

@@ -29,13 +29,13 @@ def module():
     return module
 
 
-def test_an_old_attribute_reads_and_writes_the_current_one(module):
+def test_an_attribute_alias_reads_and_writes_the_renamed_attribute(module):
     box = module.Box(1)
     box.room += 1
     assert (box.size, box.room) == (2, 2)
 
 
-def test_a_parameter_is_accepted_under_both_names(module):
+def test_a_renamed_parameter_is_accepted_under_its_old_and_new_names(module):
     assert module.Box(room=2) == module.Box(size=2) == module.Box.of(room=2) == module.Box.of(size=2)
 
 

@@ -88,7 +88,9 @@ HEALTHY, BEHIND, SILENT = network({"synced": True}), network({"synced": False}),
         (WithHelper(), BEHIND, "violated"),
     ],
 )
-def test_a_plug_ins_judge_method_is_used_and_cannot_hold_for_unobserved_nodes(predicate, journal, verdict):
+def test_plugin_judge_method_decides_the_result_unless_a_target_node_is_unobserved(
+    predicate, journal, verdict
+):
     assert result(journal, Expectation("x", "always", Named(predicate))).verdict == verdict
 
 
@@ -201,7 +203,7 @@ def test_plug_in_predicates_hold_on_a_healthy_network(that):
 
 
 @pytest.mark.parametrize(("answers", "when_idle"), [({Answer.HELD}, "holds"), ((), "neither")])
-def test_released_idle_attribute_sets_when_idle_in_a_predicates_needs(answers, when_idle):
+def test_released_idle_attribute_of_a_predicate_is_mapped_to_the_when_idle_field(answers, when_idle):
     class Declared(Always):
         idle = frozenset(answers)
 
@@ -209,7 +211,7 @@ def test_released_idle_attribute_sets_when_idle_in_a_predicates_needs(answers, w
 
 
 @pytest.mark.parametrize("base", [object, Reconciler])
-def test_released_reconciler_methods_look_and_can_serve_as_find_drift_and_capabilities(base, monkeypatch):
+def test_released_reconciler_method_names_are_mapped_to_find_drift_and_capabilities(base, monkeypatch):
     class Own(base):
         def look(self, now):
             return {"n1": f"gone at {now}"}
@@ -222,6 +224,6 @@ def test_released_reconciler_methods_look_and_can_serve_as_find_drift_and_capabi
     assert (holder.find_drift(2), holder.capabilities()) == ({"n1": "gone at 2"}, {"own": True})
 
 
-def test_dataclasses_replace_still_works_on_a_finding():
+def test_dataclasses_replace_changes_only_the_given_field_of_a_finding():
     changed = replace(Finding(Answer.HELD, "fine", unit="s"), reason="also fine")
     assert changed == Finding(Answer.HELD, "also fine", unit="s")

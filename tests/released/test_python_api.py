@@ -87,7 +87,7 @@ def test_a_wiped_node_restarts_even_if_its_driver_lacks_the_set_up_again_method(
     assert failures == []
 
 
-def test_a_transport_reports_leftovers_with_or_without_a_timeout():
+def test_leftovers_are_read_whether_or_not_the_transport_method_takes_a_timeout():
     assert leftovers(SimpleNamespace(left=lambda: ["a cut"]), 5) == ["a cut"]
     assert leftovers(SimpleNamespace(left=lambda within_s: [f"after {within_s} s"]), 5) == ["after 5 s"]
 

@@ -103,12 +103,12 @@ def test_a_timeline_at_its_limits_is_accepted(monkeypatch):
     assert "10 fault intervals" in problems("timeline: [{at: 1s, for: 20s, churn: 1/s}]")
 
 
-def test_nodes_are_counted_over_all_groups():
+def test_the_node_limit_applies_to_the_total_of_all_groups():
     groups = ", ".join(f"{{group: g{i}, names: g{i}n, count: 6000, run: [x]}}" for i in range(900))
     assert "reaches 12,000 nodes" in problems("", sets=[f"network.nodes=[{groups}]"])
 
 
-def test_parameters_cannot_multiply_the_file_size():
+def test_parameter_expansion_beyond_the_size_limit_is_rejected():
     assert "16 MiB" in problems(f"parameters: {{a: {'x' * 200_000}}}\nabout: {'$a ' * 1000}")
 
 
@@ -150,6 +150,6 @@ def test_credential_file_is_decoded_despite_a_byte_order_mark_utf_16_or_crlf(tmp
     assert input_files.read_credential(tmp_path / "login") == "me:pässword"
 
 
-def test_an_endless_file_is_refused():
+def test_an_endless_credential_file_is_refused_at_the_size_limit():
     with pytest.raises(OSError, match="limit of 64 KiB"):
         input_files.read_credential(Path("/dev/zero"))

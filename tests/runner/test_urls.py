@@ -11,7 +11,7 @@ MALFORMED = ["127.0.0.1:65536", "127.0.0.1:0", "127.0.0.1:http", f"127.0.0.1:{10
 
 
 @pytest.mark.parametrize("server", [*MALFORMED, "$address:$port"])
-def test_readiness_url_is_validated(server):
+def test_malformed_readiness_url_is_rejected(server):
     with pytest.raises(ValidationError):
         Ready(http=f"http://{server}/health")
 
@@ -23,7 +23,7 @@ def test_readiness_url_may_have_variables_or_no_port(server):
 
 @pytest.mark.parametrize("server", MALFORMED)
 @pytest.mark.parametrize("scheme", ["", "https://"])
-def test_consul_address_is_validated(scheme, server):
+def test_malformed_consul_address_is_rejected(scheme, server):
     assert ConsulService(address=f"{scheme}127.0.0.1:8500", service="node")
     with pytest.raises(ValidationError):
         ConsulService(address=scheme + server, service="node")
@@ -31,7 +31,7 @@ def test_consul_address_is_validated(scheme, server):
 
 @pytest.mark.parametrize("server", MALFORMED)
 @pytest.mark.parametrize("target", ["pushgateway:{}", "otlp:{}", "pagerduty:{}", "webhook"])
-def test_export_url_is_validated(monkeypatch, target, server):
+def test_malformed_export_url_is_rejected(monkeypatch, target, server):
     def parse(url):
         monkeypatch.setenv("SEATRIAL_WEBHOOK_URL", url)
         return exporter_of(target.format(url))

@@ -224,7 +224,7 @@ def test_a_blocked_port_is_verified_behind_a_firewall(start, nodes):
     assert ended.code == 0, ended
 
 
-def test_a_blocked_port_is_refused_if_no_other_port_is_open(start, nodes):
+def test_a_blocked_port_fault_is_rejected_if_the_firewall_leaves_no_other_port_open(start, nodes):
     cloud.add_firewall(nodes, [PEERS])
     ended = start([BLOCK], {"always": "up"}).end()
     assert ended.code == 2, ended

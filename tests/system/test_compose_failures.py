@@ -107,7 +107,7 @@ def test_the_gate_launches_when_no_container_fails(docker, tmp_path):
 
 
 @pytest.mark.parametrize(("victim", "phase"), CASES)
-def test_a_failure_prevents_the_launch(docker, tmp_path, victim, phase):
+def test_a_failure_of_any_container_or_hook_prevents_the_launch(docker, tmp_path, victim, phase):
     result, verdict, journal = gate(tmp_path, victim, phase)
     never_back = (victim, phase) == ("pre_start", "fault")  # the kill is not healed
     assert result.code in ((5,) if never_back else (1, 3)), result
@@ -124,7 +124,7 @@ def test_a_failure_prevents_the_launch(docker, tmp_path, victim, phase):
     assert leftovers(docker, tmp_path) == []
 
 
-def test_an_allowed_failure_is_a_warning(docker, tmp_path):
+def test_an_allowed_container_failure_is_recorded_but_does_not_prevent_the_launch(docker, tmp_path):
     result, verdict, _ = gate(tmp_path, "one_shot", "deployment", may_fail="one_*")
     assert result.code == 0, result
     assert [(one["name"], one["code"], one["excuse"]) for one in verdict["containers"]] == [
@@ -141,7 +141,7 @@ def test_an_allowed_failure_is_a_warning(docker, tmp_path):
     ],
     ids=["fails", "hangs", "ambiguous"],
 )
-def test_a_service_outlasts_the_run_and_makes_it_inconclusive_if_it_fails_or_must_finish(
+def test_a_service_that_outlasts_the_run_makes_it_inconclusive_if_it_fails_or_is_a_hung_task(
     docker, trial, tmp_path, keys, after, code, expected
 ):
     script = f"until [ -f /shared/healed ]; do sleep 0.2; done; sleep 2; {after}"

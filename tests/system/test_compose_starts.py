@@ -95,7 +95,9 @@ def test_configs_secrets_hooks_and_sidecars_work_after_an_upgrade_and_a_late_sta
 
 
 @pytest.mark.parametrize(("policy", "hooks"), [("no", 2), ("always", 1)])
-def test_hooks_run_at_a_restart_only_if_compose_would_perform_it(docker, trial, tmp_path, policy, hooks):
+def test_hooks_run_again_after_a_kill_unless_the_service_has_a_restart_policy(
+    docker, trial, tmp_path, policy, hooks
+):
     hook = [{"command": shell("echo hooked > /proc/1/fd/1")}]
     services = {"one": {**SERVICE, "restart": policy, "post_start": hook}, "b": SERVICE, "c": SERVICE}
     running = trial(write(tmp_path, {"services": services}, [{"at": "1s", "for": "2s", "kill": "one-1"}]))

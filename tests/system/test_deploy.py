@@ -105,7 +105,7 @@ def test_a_node_crash_during_deployment_is_reported_and_keep_failed_keeps_the_ne
     assert (running.directory / "logs/one-1.log").read_text() == "bad genesis\n"
 
 
-def test_a_node_that_exits_at_once_after_an_upgrade_has_crashed(docker, trial, tmp_path):
+def test_a_node_exit_right_after_an_upgrade_counts_as_a_crash(docker, trial, tmp_path):
     command = ["sh", "-c", f"[ -f /anonymous/used ] && exit 7; {SERVICE['command'][2]}"]
     services = {"one": {**SERVICE, "command": command, "volumes": ["/anonymous"]}, "two": SERVICE}
     upgrade = [{"at": "1s", "upgrade": {"of": "one-1", "to": "v2"}}]
@@ -117,7 +117,7 @@ def test_a_node_that_exits_at_once_after_an_upgrade_has_crashed(docker, trial, t
 
 
 @pytest.mark.parametrize("policy", ["no", "always"])
-def test_a_node_deployed_by_an_up_command_that_exits_right_after_a_restart_has_crashed(
+def test_a_node_exit_right_after_a_restart_counts_as_a_crash_with_a_custom_up_command(
     docker, trial, tmp_path, policy
 ):
     command = ["sh", "-c", f"[ -f /anonymous/used ] && exit 7; {SERVICE['command'][2]}"]
@@ -157,7 +157,7 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 
-def test_a_crash_during_the_deployment_is_not_hidden(docker, trial, tmp_path):
+def test_a_crash_during_the_deployment_makes_the_run_inconclusive(docker, trial, tmp_path):
     """The node fails on its first start, and has recovered when Compose returns."""
     script = f"[ -f /anonymous/failed ] || {{ : > /anonymous/failed; exit 7; }}; {SERVICE['command'][2]}"
     one = {**SERVICE, "command": ["sh", "-c", script], "volumes": ["/anonymous"], "restart": "always"}
@@ -237,7 +237,7 @@ def test_the_shipped_gate_launches_a_good_image_and_refuses_a_faulty_one(docker,
     assert leftovers(docker, tmp_path) == []
 
 
-def test_the_down_command_sends_no_signal_that_a_node_can_handle(docker):
+def test_the_down_command_stops_a_container_with_sigkill_only(docker):
     """As PID 1, a Go program exits with code 2 on an early SIGTERM, which would look like a crash."""
     container = docker("run", "--detach", "--restart", "always", GOOD, "sleep", "3600")
     try:

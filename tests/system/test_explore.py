@@ -26,7 +26,7 @@ def test_known_bug_is_found_shrunk_and_confirmed(tmp_path):
     assert "violated" in page.read_text()
 
 
-def test_a_failed_recovery_on_a_warm_network_is_traced_to_its_schedule(tmp_path):
+def test_a_failed_recovery_in_a_multi_round_trial_is_traced_to_its_schedule(tmp_path):
     (tmp_path / "s.yaml").write_text(f"""seatrial: 1
 network:
   driver: local

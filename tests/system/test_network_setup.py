@@ -98,7 +98,7 @@ def test_a_step_that_runs_out_of_time_shows_its_last_error(trial, scenario, scri
     assert ended.verdict["reasons"][0].endswith(ending)
 
 
-def test_a_step_for_the_whole_network_has_a_writable_home_in_the_run(trial, scenario):
+def test_a_network_wide_setup_step_has_a_writable_home_in_the_run_directory(trial, scenario):
     step = "    - {run: [sh, -c, 'touch $$HOME/settings']}\n"
     live = trial(scenario("expect: [{before: faults, that: up}]\n", network=SERVERS + step))
     ended = live.end()

@@ -47,7 +47,7 @@ def test_probe_of_a_correct_scenario_shows_its_facts_and_reads_back_its_writes(s
     assert [request["role"] for request in requests[6:]] == roles
 
 
-def test_mistakes_are_explained_without_revealing_credentials(scenario, monkeypatch):
+def test_probe_explains_scenario_mistakes_without_revealing_credentials(scenario, monkeypatch):
     monkeypatch.setenv("PROBE_TOKEN", SECRET)
     file = scenario(BROKEN, network=mock_node.nodes("echo", "lose", count=2))
     done = seatrial("probe", str(file), within_s=280)

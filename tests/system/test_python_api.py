@@ -50,7 +50,7 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     assert again.to_text() == (run.folder / "verdict.json").read_text()
 
 
-def test_failures_raise_typed_errors_once_and_stay_in_the_verdict():
+def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict():
     with seatrial.network(NETWORK) as net:
         with pytest.raises(seatrial.InputError, match="did you mean 'partition'"):
             net.inject(partiton="halves")

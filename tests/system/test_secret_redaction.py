@@ -110,6 +110,6 @@ def test_no_output_has_any_part_of_a_credential(scenario, tmp_path, monkeypatch,
         *("elasticsearch:http://me:a/{}@127.0.0.1", "alertmanager:http://127.0.0.1?token={},a=b"),
     ],
 )
-def test_an_invalid_export_target_is_not_quoted(target):
+def test_the_error_for_an_invalid_export_target_does_not_leak_its_secret(target):
     ended = seatrial("run", "scenarios/devnet/halves.yaml", "--export", target.format(SECRETS["url"]))
     assert (ended.code, "--export" in ended.err, leaked(ended.err)) == (2, True, set())

@@ -205,7 +205,7 @@ def test_a_planted_defect_exposes_a_judge_that_ignores_relapses(monkeypatch, cap
     assert '"event": "sample"' in capsys.readouterr().out
 
 
-def test_the_reference_imports_no_product_code():
+def test_the_reference_judge_imports_no_product_code():
     modules = "tests.truth.reference.windows, tests.truth.planted.exposure"
     code = f"import sys, {modules}; assert not {{'runner', 'faults'}} & sys.modules.keys()"
     subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parents[2], check=True)

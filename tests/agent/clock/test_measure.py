@@ -17,7 +17,7 @@ pytestmark = needs_clock
 @pytest.mark.parametrize(
     ("size", "has_symbol"), [(0, False), (4096, False), (4096, True), ((1 << 30) + 1, True)]
 )
-def test_program_of_any_size_uses_the_vdso_if_it_names_the_symbol(
+def test_vdso_use_is_detected_from_the_symbol_name_in_a_program_file_of_any_size(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int, has_symbol: bool
 ) -> None:
     program = tmp_path / "program"

@@ -113,7 +113,9 @@ def test_an_observers_command_is_excluded_from_the_nodes_clock_skew(
     assert_all_clocks(auxiliary.ask(), Line())
 
 
-def test_an_observers_command_that_the_scan_mistook_for_the_node_is_not_reported(folder: Path, run) -> None:
+def test_clock_measurement_omits_an_observer_command_that_is_listed_as_a_node_process(
+    folder: Path, run
+) -> None:
     node, auxiliary = run(compiled(folder, "shows")), run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     service = TracerService()
     try:
@@ -276,7 +278,9 @@ def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, cl
     assert os.waitpid(pid, 0) == (pid, 0)
 
 
-def test_adopted_process_is_restored_with_its_node(clock_tracer: Keeper, folder: Path, run) -> None:
+def test_clearing_a_nodes_skew_also_restores_the_clock_of_its_adopted_process(
+    clock_tracer: Keeper, folder: Path, run
+) -> None:
     node = run(compiled(folder, "shows"))
     clock_tracer.adopt("a", node.pid, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))

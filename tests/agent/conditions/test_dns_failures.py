@@ -96,7 +96,7 @@ def test_dns_fault_applies_to_a_resolver_on_the_nodes_loopback(lab: Lab) -> None
         assert resolves(inside, "127.0.0.1", "other.test")
 
 
-def test_response_with_the_blocked_name_only_as_an_alias_passes(lab: Lab) -> None:
+def test_dns_response_is_not_dropped_if_the_blocked_name_appears_only_as_an_alias(lab: Lab) -> None:
     lab.agent.ask("renew", lease=60)
     alias = question("peers.example")[12:-4]
     with NameServer(lab.addresses["n2"], partial(lab.inside, "n2"), alias=alias):

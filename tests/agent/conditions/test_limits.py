@@ -159,7 +159,9 @@ def test_lowering_the_memory_limit_kills_a_process_that_exceeds_it(loaded: Agent
     assert loaded.event("exited", node="a")["code"] == -signal.SIGKILL
 
 
-def test_shared_memory_is_counted_once(loaded: Agent, tmp_path: Path) -> None:
+def test_memory_shared_by_several_processes_counts_once_towards_the_memory_limit(
+    loaded: Agent, tmp_path: Path
+) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "4"))
     assert wait_for(lambda: log_lines(tmp_path, "a") == ["full"] * 5)
     assert loaded.change(1, {"limits": {"a": {"memory": 200 << 20}}})["problems"] == []

@@ -65,7 +65,7 @@ def test_huffman_strings_and_the_dynamic_table_follow_the_examples_of_rfc_7541()
 
 
 @given(st.integers(0, 20_000))
-def test_a_header_of_any_length_is_encoded(length):
+def test_a_header_of_any_length_round_trips_through_hpack(length):
     assert hpack.HeaderDecoder().decode(hpack.encode([("k", "v" * length)])) == {"k": "v" * length}
 
 

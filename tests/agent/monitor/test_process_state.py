@@ -79,7 +79,7 @@ def test_node_is_running_while_any_of_its_processes_is_running(start):
     assert summarize_processes([node(first)], home())["n1"].state == "stopped"
 
 
-def test_process_marked_seatrial_beside_is_not_counted_for_the_node(start):
+def test_process_marked_as_auxiliary_does_not_count_as_a_node_process(start):
     first = start(SEATRIAL_BESIDE="1")
     assert summarize_processes([node(first)], home())["n1"] == ("none", None)
     start(beside=first)
@@ -92,7 +92,7 @@ def test_nodes_that_share_a_namespace_are_omitted_from_the_summary(start):
     assert summarize_processes([one, other], home()) == {}
 
 
-def test_state_of_a_cached_process_is_read_again(start):
+def test_state_change_of_a_cached_process_is_detected(start):
     """Older processes are discovered only once, but their state is read on every sample."""
     first = start()
     seen = node(first)

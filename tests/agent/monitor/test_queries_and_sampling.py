@@ -127,7 +127,7 @@ def test_an_api_on_loopback_is_reached_while_the_link_is_cut(lab, monitor):
     assert far["status"] == 0
 
 
-def test_a_request_marked_once_is_not_sent_again(lab, monitor):
+def test_a_request_with_the_once_flag_is_not_retried_after_a_connection_reset(lab, monitor):
     start(lab, monitor, 0)
     before = int(fetch(monitor, "n0", "/count")["body"])
     assert fetch(monitor, "n0", "/drop", once=True)["why"] == "reset"

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.quick
 
 
 @pytest.mark.parametrize("reports_last_pid", [True, False])
-def test_each_process_is_reported_once(monkeypatch, reports_last_pid):
+def test_each_new_process_is_reported_only_once(monkeypatch, reports_last_pid):
     if not reports_last_pid:
         monkeypatch.setattr(new_processes, "_last_pid", bytes)
     finder = new_processes.NewProcesses()

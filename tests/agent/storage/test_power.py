@@ -71,7 +71,7 @@ def test_a_killed_node_keeps_its_page_cache_until_it_loses_power(agent, tmp_path
     assert "'wal': 'SuS'" in line(log, 3)
 
 
-def test_a_power_loss_does_not_undo_the_end_of_a_full_disk(agent, tmp_path):
+def test_a_power_loss_does_not_restore_the_ballast_file_of_a_healed_disk_full_fault(agent, tmp_path):
     log = start(agent, tmp_path, WRITER.replace("time.sleep(1000)", SYNC_WHEN_FULL))
     agent.change(1, {"limits": {"a": {"disk_full": True}}})
     assert line(log, 2) == "synced"

@@ -106,7 +106,7 @@ def test_key_moved_by_a_reorg_is_found_and_is_not_a_duplicate(lab, monitor):
     assert not WorkloadEvents([*events, *monitor.events]).twice
 
 
-def test_duplicate_is_reported_after_the_chain_is_read_again(lab, monitor):
+def test_duplicate_key_is_reported_when_read_back_waits_for_confirmations(lab, monitor):
     start(lab, monitor, 0)
     command_server(monitor, f"/put/{key(0)}", "/seal", f"/put/{key(0)}", f"/put/{key(1)}", "/seal", "/seal")
     begin(monitor, walks=[{**WALK, "behind": 1}])
@@ -128,7 +128,7 @@ def test_read_back_can_fetch_blocks_by_hash(lab, monitor):
         monitor.events.clear()
 
 
-def test_node_handed_over_to_another_workload_is_not_read_back(lab, monitor):
+def test_read_back_skips_a_node_that_was_handed_over(lab, monitor):
     start(lab, monitor, 0)
     begin(monitor, walks=[{**WALK, "path": "/status/503/$height"}, {**WALK, "node": "n1"}])
     monitor.ask("hand_over", load="it", of={"n0": 0})

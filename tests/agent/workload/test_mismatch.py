@@ -15,7 +15,7 @@ TOKEN = "Zq7Kp2Xw9Lm4Vt8Rb3Nc6Yd1Hf5Gj0Ss"
 
 
 @pytest.mark.parametrize("lookup", ["find", "read"])
-def test_first_other_value_is_reported_once_truncated_and_redacted(lookup):
+def test_only_the_first_mismatched_value_is_reported_and_it_is_truncated_and_redacted(lookup):
     register(TOKEN)
     outcome = Value({"text": "v"}).compare(f"{'x' * 70} {TOKEN} {'y' * 900}".encode(), str)
     keys, reader = FoundKeys("n1"), Reader(SimpleNamespace(open_transport=lambda *_: None), {"node": "n1"})

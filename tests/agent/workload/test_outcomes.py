@@ -112,6 +112,8 @@ def test_read_after_write_checks_rotate_through_all_pairs_of_writer_and_reader(c
         (["state"], "==", b"done", "unknown"),
     ],
 )
-def test_plain_text_succeeds_only_if_it_equals_the_expected_body(path, op, body, outcome, finding):
+def test_plain_text_response_is_an_acknowledgement_only_if_it_equals_the_expected_body(
+    path, op, body, outcome, finding
+):
     classifier = ResponseClassifier({"ok": {"place": path, "op": op, "value": "done"}}, finding)
     assert classifier.judge(200, body)[0] == outcome

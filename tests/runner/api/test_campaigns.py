@@ -57,7 +57,7 @@ def test_a_result_is_true_only_for_exit_code_0(project, capsys, name, kind, code
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_ctrl_c_is_raised_after_the_trials_have_ended(project, name):
+def test_ctrl_c_raises_keyboard_interrupt_only_after_the_trials_have_ended(project, name):
     before = signal.getsignal(signal.SIGINT)
     during_second_trial(project, lambda: signal.raise_signal(signal.SIGINT))
     with pytest.raises(KeyboardInterrupt) as raised:

@@ -28,14 +28,14 @@ def test_invalid_options_start_nothing(options):
         seatrial.run("none.yaml", **options)
 
 
-def test_external_code_needs_permission(tmp_path):
+def test_running_external_programs_requires_allow_exec(tmp_path):
     file = tmp_path / "s.yaml"
     file.write_text(SCENARIO + "timeline: [{at: 1s, activity: {provider: {type: process, path: 'true'}}}]")
     with pytest.raises(seatrial.InputError, match=r"s\.yaml:3:.*allow_exec=True"):
         seatrial.run(file, out=tmp_path)
 
 
-def test_the_plugin_imports_and_collects_nothing_unless_requested(tmp_path):
+def test_the_pytest_plugin_neither_imports_the_runner_nor_collects_scenarios_by_default(tmp_path):
     files = {
         "valid.yaml": SCENARIO,
         "invalid.yml": "seatrial: 1\nnetwork: [",

@@ -68,7 +68,7 @@ def test_graph_at_a_given_time_comes_from_the_latest_sample_before_it(run, at, e
         (lambda run: seatrial.open_sweep(run.folder / "none"), "no such folder"),
     ],
 )
-def test_missing_data_is_an_error_rather_than_empty(run, call, message):
+def test_requesting_missing_data_raises_an_input_error(run, call, message):
     with pytest.raises(seatrial.InputError, match=message):
         call(run)
 
@@ -87,7 +87,7 @@ def test_only_data_frames_need_pandas(run, monkeypatch):
     ]
 
 
-def test_text_from_nodes_stays_text_in_every_format(run):
+def test_untrusted_facts_are_escaped_in_terminal_and_csv_output_and_preserved_in_json(run):
     assert "\x1b" not in command(run).stdout
     row = next(csv.DictReader(command(run, "--csv").stdout.splitlines()))
     assert (row["time_s"], row["fact:node"][:5]) == ("-4.0", "'=1+1")

@@ -299,7 +299,7 @@ def test_multi_round_trials_target_leaders_and_postpone_wipes(monkeypatch, unsup
     assert not any(hazards(space.timeline(steps)) for trial in trials for steps in rounds_of(trial)[:-1])
 
 
-def test_many_steps_start_within_a_second_of_a_heal():
+def test_over_a_fifth_of_generated_schedules_start_a_step_within_a_second_of_a_heal():
     space, rng = SearchSpace([KILL], 2), random.Random(1)
     assert sum(1 < space.generate(rng)[-1].at_s < 2 for _ in range(100)) > 20
 
@@ -323,7 +323,7 @@ def test_shrinking_finds_the_failing_rounds_and_keeps_the_victims(needed):
     ]
 
 
-def test_keep_going_groups_duplicates_and_labels_wipes(tmp_path):
+def test_keep_going_option_merges_duplicate_findings_and_labels_disk_wipes_as_hazards(tmp_path):
     steps = [{"restart": {"pick": 1, "wipe": True}}, {"for": "1s", "pause": {"pick": 1}}]
     one = Scripted(load(MISSING).scenario, SearchSpace(steps, 1), tmp_path, 7, keep_going=True)
     one.breaks, one.tried = lambda steps, before: "stuck" if "pause" in steps else "lost", Counter()
@@ -338,7 +338,7 @@ def test_keep_going_groups_duplicates_and_labels_wipes(tmp_path):
         read_search(tmp_path, tmp_path)
 
 
-def test_symptoms_follow_the_cause_and_not_the_victim_or_the_time():
+def test_symptom_depends_on_the_cause_of_a_failure_but_not_on_its_victim_or_time():
     def failure(victim, at, change):
         world = journals.World(
             journals.names(3), lambda t, n: change(t, at) if n == victim else journals.chain(t)
@@ -463,7 +463,7 @@ def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
     assert kinds(space.timeline(next(queue.trials(4, 1)))) == {"kill"}
 
 
-def test_only_faults_beyond_the_fault_model_are_labelled():
+def test_only_faults_beyond_the_fault_model_are_labelled_as_hazards():
     assert hazards([KILL, {"power_loss": "nodes"}, {"fsync": {"stall": True}}]) == ()
     assert hazards([{"damage": {"flip": 1}}, {"fsync": {"fail": True}}]) == ("file damage", "failing fsync")
 

@@ -126,7 +126,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
     assert {path.parent.name for path in tmp_path.glob("trials/*/data")} == {"b", "d"}
 
 
-def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
+def test_a_finding_caused_by_a_wipe_from_the_default_faults_does_not_end_the_search(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
     assert (found.hazards, found.confirmation_runs, search.coverage.schedules) == (("disk wipe",), 0, 12)
@@ -135,7 +135,7 @@ def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
 @pytest.mark.parametrize(
     "cut", [{"partition": "halves"}, {"partition": "minority"}, {"isolate": {"pick": "minority"}}]
 )
-def test_a_crash_after_a_heal_hits_the_node_that_was_cut_off(tmp_path, cut):
+def test_a_generated_kill_just_after_a_heal_targets_the_nodes_that_were_cut_off(tmp_path, cut):
     space, rng = SearchSpace([{"for": "2s", **cut}, KILL, PAUSE, FSYNC], 2), random.Random(1)
     lasts = [space.generate(rng, first=0)[-1] for _ in range(200)]
     assert sum(step.template == 1 and step.same_as > 0 and 2 < step.at_s < 3 for step in lasts) > 25

@@ -47,7 +47,7 @@ def masked(*steps, may_share_target=lambda name, other: False):
         "killed while paused",
     ],
 )
-def test_a_fault_needs_time_in_which_its_effect_can_be_observed(step, hiding, harmless):
+def test_a_fault_is_masked_if_another_fault_leaves_no_time_to_observe_its_effect(step, hiding, harmless):
     assert masked(step, hiding) == "hidden"
     assert masked(step, harmless) == ""
 
@@ -68,7 +68,7 @@ def test_only_default_schedules_are_rejected_when_one_fault_masks_another(defaul
     assert [len(trial) for trial in queue.trials(1, 1)] == [longest]
 
 
-def test_single_faults_during_a_long_outage_hit_other_nodes(space):  # noqa: F811
+def test_faults_generated_during_a_long_outage_spare_the_targets_of_the_outage(space):  # noqa: F811
     checked = 0
     for seed in range(200):
         steps = tuple(replace(step, role="") for step in space.generate(random.Random(seed)))

@@ -48,7 +48,7 @@ def measured(leader_at, overlapping=()):
     ],
     ids=["elected", "two leaders", "after the heal", "another victim", "two faults"],
 )
-def test_recoveries_and_elections_are_measured(leader_at, overlapping, elections):
+def test_recovery_and_election_times_are_measured_from_a_trial(leader_at, overlapping, elections):
     pace = measured(leader_at, overlapping)
     assert pace.recoveries == pytest.approx([12] * 3, abs=0.6)
     assert pace.elections == pytest.approx(elections, abs=0.6)

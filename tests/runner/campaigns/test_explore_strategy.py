@@ -102,7 +102,7 @@ def test_a_schedule_marked_as_aged_starts_after_the_minimum_network_age():
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
 
 
-def test_a_default_wipe_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
+def test_a_wipe_from_the_default_faults_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
     steps = [{"restart": {"pick": 1, "wipe": True}}, KILL]
     space = SearchSpace(steps, 2, defaults=frozenset({0, 1}))
     one = Scripted(load(MISSING).scenario, space, tmp_path, 7)
@@ -180,7 +180,7 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("aged", [False, True])
-def test_an_aged_trial_and_its_finding_sync_the_volumes_after_the_start(tmp_path, aged):
+def test_trial_and_finding_files_include_a_disk_sync_only_for_an_aged_schedule(tmp_path, aged):
     runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)
     runner.breaks, runner.tried = lambda steps, before: True, Counter()
     schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)

@@ -81,7 +81,7 @@ def texts(svg):
     return [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
 
 
-def test_censored_trials_count_and_inconclusive_trials_do_not(study):
+def test_statistics_include_censored_trials_and_exclude_inconclusive_trials(study):
     table = study.table().query("x_percent == 50").set_index("quantity")
     columns = ["trials", "censored", "unmeasured", "inconclusive", "median", "low", "high", "worst"]
     assert {name: list(row) for name, row in table[columns].iterrows()} == {

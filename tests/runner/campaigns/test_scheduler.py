@@ -161,7 +161,7 @@ def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(
     assert "reset" in scheduler.results[1].reasons[0]
 
 
-def test_used_network_is_reset_when_the_gate_resumes(run, tmp_path):
+def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tmp_path):
     (tmp_path / "reset").touch()
     words = (sys.executable, "-c", "open('reset', 'a').write('x')")
     definition = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))

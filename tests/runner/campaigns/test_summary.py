@@ -120,7 +120,7 @@ def test_summary_uses_the_gates_own_records_of_its_trials(run, tmp_path):
     assert len(summarize(find([tmp_path]))["trials"]) == 3
 
 
-def test_programs_event_is_found_even_after_steady_state(run):
+def test_node_programs_are_read_from_the_journal_even_if_recorded_after_steady_state(run):
     folder = run("a")
     journal = (folder / "journal.jsonl").read_text().splitlines(keepends=True)
     steady = next(i for i, line in enumerate(journal) if '"event":"steady"' in line)

@@ -143,7 +143,7 @@ def test_files_that_the_node_command_uses_indirectly_count_as_inputs(project, co
     assert edited in str(changes_since(before, scenario(project)))
 
 
-def test_a_file_rewritten_with_the_same_bytes_is_an_input(project):
+def test_a_file_rewritten_with_the_same_bytes_during_a_trial_remains_an_input(project):
     def rewriting(old="v", new="v"):
         return trial(project, lambda: put(project / "node.toml", old, new))
 
@@ -166,7 +166,9 @@ def test_files_that_nodes_write_into_an_input_folder_do_not_count_as_changed_inp
 
 
 @pytest.mark.parametrize(("module", "status"), [("elsewhere", "not applicable"), ("pkg", "passed")])
-def test_an_interpreter_alone_does_not_identify_a_release(project, module, status):
+def test_the_inputs_rule_is_not_applicable_if_only_the_interpreter_of_a_node_is_known(
+    project, module, status
+):
     use(project, f"python3, -m, {module}", {})
     decision = decided(trial(project), program="/usr/bin/python3.11")
     (rule,) = (r for r in decision.rules if r.name == "inputs")

@@ -58,7 +58,7 @@ def test_parent_that_does_not_read_never_blocks_the_trial(monkeypatch):
     os.close(read)
 
 
-def test_a_signal_reaches_a_child_that_is_just_starting(monkeypatch):
+def test_ctrl_c_terminates_a_trial_process_that_is_just_starting(monkeypatch):
     popen = subprocess.Popen
 
     def interrupted(*arguments, **options):

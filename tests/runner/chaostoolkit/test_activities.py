@@ -395,7 +395,7 @@ def test_end_request_cancels_running_activities_and_later_ones_still_run(opened)
     assert opened.run(sample_activity("answer", value=1))["output"] == 1
 
 
-def test_early_run_request_waits_for_the_configuration_to_load(program):
+def test_run_request_waits_until_the_configuration_has_loaded(program):
     worker = program()
     value = {"type": "probe", "name": "v", "provider": sample_activity("slowly", value=7)["provider"]}
     worker.ask("open", folder=str(EXTENSIONS), configuration={"v": value})

@@ -135,6 +135,6 @@ def test_invalid_experiment_is_rejected_before_anything_starts(experiment):
     assert not (path.parent / "runs").exists()
 
 
-def test_a_churn_action_that_only_removes_nodes_adds_none():
+def test_a_churn_action_with_only_a_leave_argument_adds_no_nodes():
     step = step_arguments.step_of("churn", {"leave": 1})
     assert step_arguments.available_faults()["churn"].model_validate(step["churn"]).join is None

@@ -6,7 +6,7 @@ from runner.chaostoolkit.translation.experiment_parser import ExperimentError, p
 
 
 @pytest.mark.parametrize("file", ["x.json", "x.yaml"])
-def test_empty_key_may_be_given_only_once(file):
+def test_duplicate_empty_key_is_rejected(file):
     assert parse(b'{"method": [], "": 1}', file)[""] == 1
     with pytest.raises(ExperimentError):
         parse(b'{"method": [], "": 1, "": 2}', file)

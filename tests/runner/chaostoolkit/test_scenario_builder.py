@@ -71,7 +71,7 @@ def test_actions_without_a_start_time_and_their_dependents_are_not_planned():
     assert [e["after"] for e in document["expect"]] == ["crash"]
 
 
-def test_name_that_only_matches_a_step_name_is_not_a_dependency():
+def test_string_that_happens_to_equal_a_step_name_is_not_a_dependency():
     """A shape or a string with that name is not a dependency; a definition that refers to the step is."""
     called = [action("partition", shape="halves", for_="2s"), action("kill", of="n1", for_="1s", at="1s")]
     called += [action("partition", shape="halves", for_="2s", at="end of crash + 1s")]

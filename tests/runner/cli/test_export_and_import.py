@@ -78,7 +78,7 @@ def test_network_path_is_written_relative_to_the_scenario(call, folder):
     assert call("check", "deep/poke.yaml").exit_code == 0
 
 
-def test_bad_input_is_one_line_and_exit_code_2(call, folder):
+def test_bad_input_exits_with_2_and_a_one_line_error(call, folder):
     (folder / "bad.json").write_text('{"title": ')
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     for arguments, message in (

@@ -7,7 +7,7 @@ import pytest
 from runner.cli.shared.fast_imports import lazy_dataclass_methods
 
 
-def test_a_frozen_dataclass_keeps_its_behaviour():
+def test_lazy_dataclass_methods_preserve_equality_hashing_repr_and_immutability():
     with lazy_dataclass_methods():
 
         @dataclass(frozen=True)

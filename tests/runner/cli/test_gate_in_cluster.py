@@ -141,7 +141,7 @@ def run(tmp_path, monkeypatch):
     return call
 
 
-def test_monitoring_gets_each_verdict(run):
+def test_exit_and_verdict_events_are_emitted_for_each_in_cluster_trial(run):
     events = []
     _, scheduler = run(("good", 2), heard=events.append)
     expected = [(r.run, event) for r in scheduler.results for event in ("exit", "verdict")]
@@ -200,7 +200,7 @@ def test_unresponsive_pod_times_out(run, monkeypatch):
     assert "stopped responding" in scheduler.results[0].reasons[0]
 
 
-def test_trial_that_lost_its_gate_heals_before_the_next_one_starts_in_its_pod(tmp_path, monkeypatch):
+def test_a_pod_starts_its_next_trial_only_after_the_orphaned_trial_has_ended(tmp_path, monkeypatch):
     monkeypatch.setattr(Job, "folder", tmp_path)
     pod = Job(None, "", "", 0)
     first = pod.speak(["trial"])

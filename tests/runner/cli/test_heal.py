@@ -101,7 +101,7 @@ def test_heal_does_not_treat_an_agent_with_a_state_folder_as_an_orphan(call, age
         child.communicate()
 
 
-def test_heal_of_one_run_leaves_the_agent_and_records_of_another(call, agent, folder, monkeypatch):
+def test_heal_of_one_run_keeps_the_agent_and_state_folder_of_another_run(call, agent, folder, monkeypatch):
     monkeypatch.setattr(orphans, "_is_runner", lambda pid: False)
     pids, labs = [], []
     for run in (folder / "runs/gate/trials/one", folder / "runs/gate-2/trials/one"):
@@ -116,7 +116,7 @@ def test_heal_of_one_run_leaves_the_agent_and_records_of_another(call, agent, fo
     assert [orphans._stat(pid) is not None for pid in pids] == [lab.exists() for lab in labs] == [False, True]
 
 
-def test_heal_of_one_run_leaves_a_later_run_on_the_same_network(call, agent, folder):
+def test_heal_of_one_run_ignores_the_undo_records_of_a_later_run_on_the_same_network(call, agent, folder):
     state = folder / "state" / "0123456789abcdef"
     state.mkdir(mode=0o700, parents=True)
     of = {"run": "one.a1b2c3", "owner": owner_label("ci", 1, "host", str(folder / "runs/one-2"))}

@@ -9,7 +9,7 @@ from runner.scenario import bundled_examples
 
 
 @pytest.mark.parametrize("name", bundled_examples.names())
-def test_a_copied_example_is_complete(call, folder, name):
+def test_every_copied_example_passes_the_check_command(call, folder, name):
     assert call("init", "--from", name).exit_code == 0
     files = [row["file"] for row in json.loads(call("list", "scenarios", "--json").stdout)["scenarios"]]
     own = [file for file in files if file.startswith(f"scenarios/{name}/")]

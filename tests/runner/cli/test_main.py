@@ -84,7 +84,7 @@ def test_check_imports_no_heavy_modules():
     assert done.stdout.split("HEAVY", 1)[1].split() == []
 
 
-def test_only_the_command_that_is_called_is_built():
+def test_the_cli_registers_only_the_invoked_command():
     for name in typer.main.get_command(app).commands:
         assert list(typer.main.get_command(app_with_commands([name])).commands) == [name]
     for names in ([], ["chekc"]):
@@ -141,7 +141,7 @@ def test_tilde_is_not_expanded_in_the_arguments_of_an_exec_command(monkeypatch):
     assert _expand_home(words) == ["exec", "--run=/home/me/runs/1", *words[2:]]
 
 
-def test_unexpected_exceptions_are_one_line(program):
+def test_unexpected_exception_prints_one_line_unless_debug_mode_is_on(program):
     code = (
         "from runner.cli import main\n"
         "import runner.scenario\n"

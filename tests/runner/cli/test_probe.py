@@ -16,7 +16,7 @@ DEPLOYED = "driver: attach, deploy: {up: ['false'], down: ['false']}, nodes: {co
         (f"{DEPLOYED}, {OBSERVED}", [], "--allow-exec"),
     ],
 )
-def test_bad_input_is_rejected(call, folder, network, options, message):
+def test_invalid_probe_input_exits_with_2_and_a_specific_error(call, folder, network, options, message):
     (folder / "probed.yaml").write_text(f"seatrial: 1\nnetwork: {{{network}}}\n")
     done = call("probe", "probed.yaml", *options)
     assert done.exit_code == 2

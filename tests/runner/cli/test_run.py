@@ -19,7 +19,7 @@ def test_run_prints_the_verdict_and_returns_its_exit_code(call, engine, word, co
     assert f"pair: {word.upper()}" in done.stdout
 
 
-def test_options_reach_the_engine(call, engine):
+def test_command_line_options_are_passed_to_the_engine(call, engine):
     done = call(
         "run", "good.yaml", "--out", "elsewhere", "--seed", 11, "--lease", "45s", "--timeout", "2m",
         "--keep-on-violation", "--set", "network.nodes.count=6",
@@ -198,19 +198,19 @@ def test_parallel_jobs_run_in_separate_processes(call, engine, child):
     assert engine.asked == []
 
 
-def test_a_child_that_crashes_is_not_a_violation(call, engine, child):
+def test_a_crashed_trial_process_gives_exit_code_4_rather_than_a_violation(call, engine, child):
     child("raise ImportError('broken')")
     assert call("run", "good.yaml", "--repeat", 2, "--jobs", 2).exit_code == 4
 
 
-def test_a_child_that_is_killed_counts_as_could_not_run(call, engine, child):
+def test_a_killed_trial_process_gives_exit_code_4_and_its_signal_is_reported(call, engine, child):
     child("import os, signal; os.kill(os.getpid(), signal.SIGKILL)")
     done = call("run", "good.yaml", "--repeat", 2, "--jobs", 2)
     assert done.exit_code == 4
     assert "killed by signal 9" in done.stdout
 
 
-def test_fail_fast_with_jobs_starts_no_more(call, engine, child):
+def test_fail_fast_cancels_the_unstarted_trials_of_a_parallel_run(call, engine, child):
     child(ECHO)
     done = call("run", "good.yaml", "--repeat", 12, "--jobs", 2, "--fail-fast")
     assert "of 12 trials were not started" in done.stderr

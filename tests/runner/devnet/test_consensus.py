@@ -177,7 +177,7 @@ def test_node_does_not_vote_for_a_block_off_the_justified_chain():
     assert bench.voted == []
 
 
-def test_consecutive_justified_blocks_finalize_the_first():
+def test_the_first_of_two_consecutive_justified_blocks_is_finalized():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.1)

@@ -104,7 +104,7 @@ def client(tmp_path) -> Iterator[Client]:
     one.close()
 
 
-def test_forked_node_waits_for_release_in_its_own_session_and_its_exit_is_sent(client):
+def test_forked_node_gets_its_own_session_waits_for_release_and_has_its_exit_reported(client):
     client.ask_for(1)
     started = client.reply()
     assert started["name"] == "v1"

@@ -138,7 +138,7 @@ def test_unanswered_request_does_not_block_other_clients(served):
             waiting.recv(1)
 
 
-def test_idle_connections_make_room_for_new_ones(served):
+def test_idle_connections_are_evicted_at_the_connection_limit(served):
     idle = [served.connect() for _ in range(MAX_CONNECTIONS + 10)]
     try:
         assert served.talk(b"GET /status HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 200")

@@ -59,7 +59,9 @@ def loaded(request):
         ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )
-def test_result_status_depends_on_the_response_and_may_fail(fields, response, strict, lenient):
+def test_may_fail_option_excuses_an_error_response_but_not_a_missing_response(
+    fields, response, strict, lenient
+):
     assert result_of(Request(**fields), {"n1": response})["status"] == strict
     assert result_of(Request(**fields, may_fail=True), {"n1": response})["status"] == lenient
 

@@ -35,7 +35,7 @@ def test_a_step_starts_on_an_epoch_boundary(monkeypatch, tmp_path, genesis):
         assert (since + 0.01) % EPOCH_S < 2 * EVERY_S
 
 
-def test_a_fact_without_a_timestamp_ends_the_run(monkeypatch, tmp_path):
+def test_a_genesis_fact_that_is_not_a_timestamp_aborts_the_run(monkeypatch, tmp_path):
     with simulated_run(
         monkeypatch, tmp_path, network=NETWORK | {"genesis": "height"}, timeline=TIMELINE
     ) as run:

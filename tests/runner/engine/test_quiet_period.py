@@ -29,7 +29,9 @@ def approximately(*periods):
 
 
 @pytest.mark.parametrize("fault", [{"partition": "halves"}, {"pause": "n1"}])
-def test_heartbeats_are_slow_only_far_from_faults_and_from_the_end(monkeypatch, tmp_path, fault):
+def test_heartbeat_rate_is_reduced_only_far_from_faults_and_from_the_end_of_the_run(
+    monkeypatch, tmp_path, fault
+):
     timeline = [{"at": "30s", "for": "20s", **fault}]
     with simulated_run(monkeypatch, tmp_path, timeline=timeline, expect=[RECOVERS]) as run:
         assert run.end() == ("plan", "")
@@ -55,7 +57,7 @@ def test_a_lost_heartbeat_ends_the_quiet_period(monkeypatch, tmp_path):
         assert slow_periods(run) == approximately((10, 15))
 
 
-def test_heartbeats_between_hosts_are_never_slow(monkeypatch, tmp_path):
+def test_heartbeat_rate_is_not_reduced_in_a_multi_host_run(monkeypatch, tmp_path):
     timeline = [{"at": "30s", "for": "1s", "partition": "halves"}]
     with simulated_run(monkeypatch, tmp_path, timeline=timeline) as run:
         run.hosts.several = True

@@ -138,7 +138,7 @@ def test_final_flush_is_retried_and_its_failure_is_reported():
     assert left(*[RetryableError("busy")] * 1000, within_s=1) == ["it did not receive the final update: busy"]
 
 
-def test_shutdown_does_not_shorten_retry_after():
+def test_retry_after_delay_is_honoured_during_shutdown():
     requests, requested = [], threading.Event()
 
     def throttle(events):

@@ -37,7 +37,7 @@ def test_trial_notifies_of_run_start_fault_start_fault_end_and_verdict():
     assert [n.text for n in notices] == LINES
 
 
-def test_an_isolation_names_only_the_isolated_node_and_its_host():
+def test_isolate_notification_names_only_the_isolated_node_and_its_host():
     nodes = [{"name": f"v{i}", "host": f"chain-{i}"} for i in (1, 2, 3)]
     isolate = step(targets=["v3"]) | {"kind": "isolate", "sides": {"rest": ["v1", "v2"]}}
     _, notice = noticed(run(nodes=nodes), isolate, model(2.0))

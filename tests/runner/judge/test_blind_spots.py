@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_a_height_that_never_rises_is_not_reported_as_unmapped():
+def test_blind_spot_remedy_for_a_constant_height_is_to_make_the_height_rise():
     verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
@@ -164,7 +164,7 @@ def test_a_large_run_is_only_analysed_on_request(monkeypatch):
     assert analysed(journal().events(), SAFETY, requested=True).blind_spot_analysis == "complete"
 
 
-def test_a_failed_analysis_keeps_the_verdict(monkeypatch):
+def test_a_failed_blind_spot_analysis_leaves_the_verdict_unchanged(monkeypatch):
     monkeypatch.setattr(analysis, "periods_of", lambda index: 1 / 0)
     verdict = analysed(journal().events(), SAFETY)
     assert (verdict.verdict, verdict.exit_code, verdict.blind_spot_analysis) == ("held", 0, "failed")

@@ -89,7 +89,7 @@ def test_isolated_height_jump_does_not_affect_the_block_interval_estimate():
 
 
 @pytest.mark.parametrize("within", ["1s", "8s", "17s"])
-def test_log_lines_and_gains_count_from_the_fault_start_regardless_of_within(within):
+def test_log_lines_and_progress_gains_count_from_the_fault_start_despite_a_within_period(within):
     line = expect("during", {"log": "lost"}, name="line", of="split", within=within)
     gain = expect(
         "during", {"progress": {"fact": "height", "gain": 2}}, name="gain", of="split", within=within

@@ -94,7 +94,7 @@ def test_during_window_spans_all_of_a_staggered_kill():
     assert verdict(journal, "synced", of="crash") == "violated"
 
 
-def test_condition_is_checked_during_onset_and_heal_even_if_another_in_its_list_is_not():
+def test_violation_during_a_gradual_onset_counts_even_if_another_condition_skips_the_onset():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", {"not": "height < 0"}, of="crash") == "violated"
 

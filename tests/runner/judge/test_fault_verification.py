@@ -90,7 +90,7 @@ def test_long_heartbeat_gap_during_a_partition_leaves_it_unverified(since, until
         assert "no heartbeat was sent from 8.00 s to 13.00 s" in found.reason
 
 
-def test_without_any_measurement_there_is_no_evidence():
+def test_fault_without_any_measurement_is_unverified():
     found, verdict = fault(commanded(healthy_journal()))
     assert (found.effective, found.healed) == (None, None)
     assert verdict.exit_code == 3

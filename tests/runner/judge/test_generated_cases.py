@@ -38,7 +38,7 @@ def test_negated_progress_holds_in_a_window_in_which_progress_is_violated():
     assert verdict(events, expect("during", {"not": progress}, of="split")) == "held"
 
 
-def test_a_node_that_responds_with_an_error_object_may_be_a_second_leader():
+def test_leader_count_is_unknown_if_a_node_responds_without_facts():
     events = split(lambda t, node: {} if node == "n3" and t >= 10 else {"leader": "n1"})
     one_leader = Expectation("leader", "always", Is(bound="leader", share="exactly 1"))
     assert verdict(events, one_leader) == "unknown"
@@ -181,7 +181,7 @@ def test_negated_prefix_intact_is_unknown_while_a_confirmation_is_pending():
     assert simulated(script, Visibility(Queries("chain", "tip")), broken) == ["unknown"]
 
 
-def test_a_log_that_is_truncated_at_the_end_of_a_recovery_window_is_a_gap():
+def test_log_truncation_at_the_end_of_a_recovery_window_makes_the_result_unknown():
     defect, truncation = Episode("error_line", ("n2",), 16, 25), Episode("copytruncate", ("n2",), 16, 25)
     script = Script("log", tuple(N), 4, 24, Episode("partition", ("n3",), 6, 12), (defect,))
     quiet = Generated("after", {"within": "2s", "hold": "1s"}, (Check("log", {"text": "ERR"}, negated=True),))

@@ -75,7 +75,7 @@ def test_missed_samples_or_a_monitor_outage_count_as_a_host_stall_in_an_old_jour
     assert [result(run, expect("always", PROGRESS)).verdict for run in (unsampled, blind)] == ["unknown"] * 2
 
 
-def test_a_stall_explains_a_block_gap_that_becomes_too_long_only_later():
+def test_a_host_stall_excuses_a_block_gap_that_exceeds_its_limit_only_after_the_stall():
     slow = {"progress": {"fact": "height", "interval": "10s"}}
 
     def facts(t, node):
@@ -106,7 +106,7 @@ def test_observation_gap_during_a_host_stall_gets_the_remedy_for_the_stall():
     assert (found.verdict, found.remedy.startswith(REMEDY)) == ("unknown", True)
 
 
-def test_a_deadline_whose_extension_was_not_observed_is_unknown():
+def test_recovery_is_unknown_if_the_run_ends_before_a_deadline_extended_by_a_host_stall():
     run = starve(journal(flag(10, NEVER), until=34).split(10, 20, SIDES), 20, 25)
     assert result(run, expect("after", "synced", of="split", within="12s", hold="1s")).verdict == "unknown"
 

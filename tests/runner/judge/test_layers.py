@@ -70,7 +70,7 @@ def test_a_healthy_network_with_two_layers_holds(participants):
         ("fresh_final", ["cl2"]),
     ],
 )
-def test_a_halt_in_one_layer_is_violated(that, nodes):
+def test_a_halt_in_only_one_layer_is_a_violation(that, nodes):
     assert Devnet(head_at=stuck(nodes), final_at=stuck(nodes)).result(**AFTER, that=that) == "violated"
 
 
@@ -91,12 +91,12 @@ def test_share_of_a_progress_condition_counts_the_nodes_of_all_layers(share, res
 @pytest.mark.parametrize(
     ("examined", "expected"), [(4, ["8 of 8 nodes"]), (0, ["4 of 4 nodes", "0 of 4 nodes"])]
 )
-def test_coverage_is_added_up_unless_a_layer_has_a_gap(examined, expected):
+def test_coverage_is_summed_across_layers_unless_a_layer_has_a_gap(examined, expected):
     layers = [Coverage("nodes", 4, 4, minimum=1), Coverage("nodes", examined, 4, minimum=1)]
     assert list(map(str, layer_split._total_coverage(layers))) == expected
 
 
-def test_where_selects_by_the_lag_within_a_layer():
+def test_where_selector_computes_lag_within_each_layer():
     assert Devnet().result(**AFTER, that={"is": "synced", "where": "lag <= 2", "share": 8}) == "held"
 
 
@@ -110,7 +110,7 @@ def test_a_split_layer_is_not_connected_through_the_other_layer(layer, that):
     assert Devnet(peers=peers).result(**AFTER, that=that) == "violated"
 
 
-def test_without_participants_connected_still_needs_a_link_between_the_layers():
+def test_connected_requires_a_link_between_layers_even_without_participants():
     assert Devnet(participants=False, inner_links=()).result(**AFTER, that="connected") == "violated"
 
 
@@ -201,7 +201,7 @@ def test_nodes_without_a_declared_layer_are_compared_with_nodes_that_use_a_prese
     assert devnet.result(**AFTER, that={"agree": {"fact": "head", "of": ["cl", "own"]}}) == result
 
 
-def test_a_fact_of_an_added_query_is_compared_across_layers():
+def test_a_fact_from_a_query_added_to_a_preset_is_compared_across_layers():
     def observe(preset, value):
         return {"observe": [preset, {"facts": {"chain": f"`{value}`"}}]}
 
@@ -214,7 +214,7 @@ def test_custom_query_with_its_own_layer_is_not_compared_with_other_layers():
     assert Devnet(groups=groups).result(**AFTER, that={"agree": "head"}) == "held"
 
 
-def test_a_client_without_the_fact_is_unknown_only_if_no_partner_is_a_target():
+def test_result_is_unknown_if_only_clients_that_lack_the_fact_are_targeted():
     assert Devnet().result(**AFTER, that={"is": "synced", "of": "vc"}) == "unknown"
 
 
@@ -258,7 +258,7 @@ def test_progress_allows_no_missed_slots_while_all_proposers_are_connected():
 
 
 @pytest.mark.parametrize(("stalls", "result"), [(True, "held"), (False, "violated")])
-def test_stalled_finality_is_decided_within_two_epochs(stalls, result):
+def test_stalled_predicate_on_finality_is_conclusive_within_two_epochs(stalls, result):
     devnet = Devnet(final_at=stuck(CL if stalls else ()))
     that = {"stalled": {"fact": "finalized", "of": "cl", "interval": "1 epoch"}}
     assert devnet.result(during="fault", that=that) == result
@@ -327,6 +327,6 @@ def problems(*observe):
         ([{"use": "geth", "units": {"head": "slot"}}], "'units' cannot be added to a preset"),
     ],
 )
-def test_contradictory_declarations_are_rejected(observe, message):
+def test_contradictory_unit_or_layer_declarations_are_rejected(observe, message):
     (problem,) = problems(*observe)
     assert message in problem

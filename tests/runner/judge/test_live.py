@@ -125,7 +125,7 @@ def test_live_result_matches_the_final_verdict():
     assert watch.pending(t)[0].state == verdict.expectations[0].verdict == "held"
 
 
-def test_short_lived_conditions_do_not_share_results():
+def test_a_temporary_condition_does_not_reuse_the_cached_result_of_another_condition():
     """Concurrent rolling faults create such conditions, each for a single evaluation."""
     world = World(list(N), lambda t, n: "refused" if n in ("n2", "n3") else chain(t))
     *_, (_, watch) = following([], Journal(world, until=10))

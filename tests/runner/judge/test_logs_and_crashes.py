@@ -81,7 +81,7 @@ STOPPED = {"event": "exited", "t": 1, "node": "n1", "code": None, "expected": Tr
         ),
     ],
 )
-def test_each_log_or_crash_case_gets_its_verdict_and_reason(that, events, verdict, reason):
+def test_log_and_crash_verdicts_account_for_event_times_and_observation_gaps(that, events, verdict, reason):
     found = during_split(that, *events)
     assert found.verdict == verdict
     assert reason in found.reason

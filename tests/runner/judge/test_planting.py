@@ -35,7 +35,7 @@ def facts_of(events, node, fact):
 
 
 @pytest.mark.parametrize("defect", DEFECTS)
-def test_a_defect_violates_its_predicate_and_leaves_the_faults_verified(defect):
+def test_a_planted_defect_violates_the_matching_predicate_and_leaves_the_faults_verified(defect):
     events, checked = run(), scenario(expect("always", CHECKS[defect]))
     before = copy.deepcopy(events)
     verdict = judge(checked, plant(events, defect, "n2", 25).events)

@@ -45,11 +45,13 @@ def judged(delay, *, read=NODES, sent=range(30), read_at=lambda t: t, gap=(0, 0)
         ),
     ],
 )
-def test_verdict_depends_on_the_propagation_delay(delay, options, expected):
+def test_late_or_lost_messages_violate_propagation_and_missing_evidence_makes_it_unknown(
+    delay, options, expected
+):
     assert judged(delay, **options).expectations[0].verdict == expected
 
 
-def test_figures_are_reported_per_phase():
+def test_delivery_rate_and_delays_are_reported_before_during_and_after_faults():
     verdict = judged(lambda t: 0.5 if t < 10 else None if t < 18 else 1).to_json()
     _, before, during, after = propagation_rows(verdict["propagation"]["got (.+)"])
     assert before[2:] == ("100%", "0.00 s", "0.50 s", "0.50 s")

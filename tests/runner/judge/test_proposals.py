@@ -24,7 +24,7 @@ def halted(nodes, at):
 
 
 @pytest.mark.parametrize("participants", [True, False])
-def test_a_healthy_network_holds(participants):
+def test_proposal_and_layer_checks_hold_on_a_healthy_network(participants):
     checks = [missed(0), "proposed", *(["layers_agree"] if participants else [])]
     checks.append({"is": "slashed == 0", "of": "cl"})
     verdict = Devnet(participants=participants).judged(
@@ -36,7 +36,7 @@ def test_a_healthy_network_holds(participants):
 @pytest.mark.parametrize(
     ("at_most", "result"), [(3, "held"), (2, "violated"), ("38%", "held"), ("37%", "violated")]
 )
-def test_missed_slots_is_violated_exactly_above_its_count_or_percentage_limit(at_most, result):
+def test_missed_slots_holds_at_its_count_or_percentage_limit_and_is_violated_above_it(at_most, result):
     empty = {slot_at(30), slot_at(32), slot_at(44), slot_at(62)}
     assert Devnet(filled=lambda node, t, slot: slot not in empty).result(always=missed(at_most)) == result
 
@@ -101,7 +101,7 @@ def test_layers_disagree_if_one_of_them_halts(nodes):
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
 
 
-def test_layers_disagree_if_the_execution_clients_share_another_chain():
+def test_layers_disagree_if_execution_and_consensus_clients_follow_different_chains():
     devnet = Devnet(filled=lambda node, t, slot: node in CL or slot != slot_at(START))
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
 
@@ -136,12 +136,12 @@ def test_layers_agree_is_unknown_without_participants():
     assert Devnet(participants=False).result(**AFTER, that="layers_agree") == "unknown"
 
 
-def test_slashed_validator_violates_the_bound_slashed_equals_0():
+def test_a_slashed_validator_violates_an_expectation_of_zero_slashings():
     assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_results_agree_with_a_generated_chain(seed):
+def test_proposal_verdicts_never_contradict_the_ground_truth_of_a_random_chain(seed):
     """An outage may make a result unknown, but never wrong."""
     draw = Random(seed)
     absent, rate, limit = draw.choice([0, 0, 1, 2, 3, 4]), draw.choice([0, 0.1, 0.3]), draw.randrange(5)

@@ -60,7 +60,7 @@ def test_peer_list_entry_resolves_to_one_node_or_is_marked_uncertain(entry, expe
         ([{"id": "b"}], "peers[].misspelt", None),
     ],
 )
-def test_only_an_empty_list_means_no_peers(peers, path, expected):
+def test_an_empty_peer_list_means_no_peers_but_a_missing_or_malformed_list_is_unknown(peers, path, expected):
     assert read({"peers": peers}, {"graph:mesh": path}).facts.get("graph:mesh") == expected
 
 

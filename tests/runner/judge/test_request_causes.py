@@ -40,7 +40,7 @@ def test_error_responses_are_classified_separately_from_timeouts(status, body, c
     assert code_of(ResponseClassifier({}, False).judge(status, body), is_released=is_released) == code
 
 
-def test_a_client_failure_is_recognised_by_its_cause():
+def test_a_client_failure_is_recognised_by_its_type_regardless_of_its_message():
     assert code_of((UNKNOWN, ClientFailure("reworded"))) == history.CLIENT_FAILED
 
 

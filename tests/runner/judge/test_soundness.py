@@ -105,7 +105,7 @@ def test_condition_that_examined_no_node_makes_its_list_unknown(window):
     assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
 
 
-def test_where_selects_the_nodes_of_a_cumulative_check():
+def test_where_selector_limits_a_cumulative_predicate_to_the_matching_nodes():
     def facts(t, n):
         return chain(t - 8 if n == "n3" and t > 15 else t) | {"role": "validator" if n == "n3" else "full"}
 
@@ -132,7 +132,7 @@ def test_only_polls_inside_the_window_count(polls, verdict):
     assert result(events, after("ok")).verdict == verdict
 
 
-def test_a_recovery_must_last_unless_another_fault_begins():
+def test_a_lasting_relapse_violates_recovery_unless_another_fault_has_begun():
     def lost(start, end):
         return split(lambda t, n: {"ok": not start <= t < end})
 
@@ -148,7 +148,7 @@ def test_single_height_jump_does_not_count_as_recovery():
     assert result(journal, after({"agree": "head"}, PROGRESS, within="2s", hold="1s")).verdict == "violated"
 
 
-def test_the_hold_and_the_run_are_extended_for_a_slow_chain():
+def test_the_hold_period_and_the_run_are_extended_for_a_slow_chain():
     expectation = after({"progress": {"fact": "height", "interval": "6s"}}, within="5s", hold="1s")
     journal = split(lambda t, n: chain(t // 6))
     assert result(journal, expectation).recovery_s == pytest.approx(4, abs=0.1)
@@ -163,7 +163,7 @@ def test_the_hold_and_the_run_are_extended_for_a_slow_chain():
     ("speed", "rate", "verdict"),
     [(0, "10%", "violated"), (0, "1%", "violated"), (0.5, "90%", "violated"), (0.5, "40%", "held")],
 )
-def test_a_rate_is_compared_with_the_speed_before_the_fault(speed, rate, verdict):
+def test_progress_rate_is_relative_to_the_pre_fault_rate(speed, rate, verdict):
     journal = split(lambda t, n: chain(min(t, 10) + speed * max(0, t - 10)))
     that = {"progress": {"fact": "height", "rate": rate}}
     assert result(journal, expect("during", that, of="split")).verdict == verdict
@@ -321,7 +321,7 @@ def test_an_empty_selection_does_not_hide_the_loss_of_the_leader():
     assert result(journal, expect("always", {"up": {"where": "leader"}})).verdict == "unknown"
 
 
-def test_unchanged_compares_with_the_report_before_the_window():
+def test_unchanged_uses_the_last_value_reported_before_the_window_as_its_baseline():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 21 else {"id": "b" if n == "n1" and t > 10 else "a"}
 
@@ -347,7 +347,7 @@ def slow_responder(facts, delay_s=1.5):
 
 
 @pytest.mark.parametrize("that", ["lag <= 1", {"agree": "head"}, {"agree": {"fact": "height", "lag": 1}}])
-def test_a_slow_response_is_compared_with_the_heights_of_its_own_time(that):
+def test_a_slow_response_does_not_make_a_healthy_node_appear_to_lag(that):
     assert result(slow_responder(lambda t, n: chain(t)), expect("always", that)).verdict == "held"
     behind = slow_responder(lambda t, n: chain(min(t, 15) if n == "n1" else t))
     assert result(behind, expect("always", that)).verdict == "violated"

@@ -78,7 +78,7 @@ def test_node_that_is_unresponsive_after_the_grace_violates_up(journal):
 
 
 @pytest.mark.parametrize(("condition", "verdict"), [("up", "held"), ({"up": {"of": ["n1"]}}, "violated")])
-def test_up_grants_no_grace_to_a_node_that_it_names(condition, verdict):
+def test_up_predicate_grants_no_startup_grace_to_an_explicitly_named_node(condition, verdict):
     journal = restart().split(30, 40, [["n1", "n2"], ["n3", "n4"]])
     assert result(journal, condition, "during", of="split").verdict == verdict
 
@@ -137,12 +137,12 @@ def test_a_second_fault_does_not_hide_a_node_that_never_came_back():
 
 
 @pytest.mark.parametrize(("back", "verdict"), [(69.0, "held"), (NEVER, "unknown")])
-def test_a_window_inside_a_long_grace_holds_only_if_the_node_comes_back(back, verdict):
+def test_a_window_inside_the_startup_grace_holds_only_if_the_node_later_becomes_ready(back, verdict):
     journal = restart(responds=back, ready=back).split(30, 40, [["n1", "n2"], ["n3", "n4"]])
     assert result(journal, "up", "during", of="split").verdict == verdict
 
 
-def test_a_crash_ends_the_long_grace():
+def test_a_crash_during_the_startup_grace_violates_up():
     journal = restart().add("exited", 15.0, node="n1", pid=8, code=1, expected=False)
     assert result(journal, "up").verdict == "violated"
 

@@ -55,7 +55,7 @@ def test_symmetric_partition_is_a_single_bidirectional_resource():
     ],
     ids=["one-way", "crossing", "everybody-alone", "inner"],
 )
-def test_exactly_the_pairs_of_the_model_are_cut(cuts):
+def test_chaos_mesh_specs_cut_the_same_node_pairs_as_the_network_model(cuts):
     model = HEALTHY
     for sources, targets in cuts:
         model = model.with_cut(sources, targets)

@@ -43,7 +43,7 @@ class Audited:
         (ContainerExit(2, is_requested=True), [(2, False)]),
     ],
 )
-def test_an_unreported_exit_is_classified_as_a_crash_or_not(ended, crashes):
+def test_an_unreported_exit_is_a_definite_crash_only_for_an_unrequested_error_or_oom_kill(ended, crashes):
     run = Audited()
     run.audit.check("n", ended)
     assert run.crashes() == crashes
@@ -91,7 +91,7 @@ def test_an_unreported_kill_is_excused_only_while_a_fault_keeps_the_node_down(la
     assert run.crashes() == crashes
 
 
-def test_a_late_report_of_an_unreachable_agent_excuses_no_second_exit():
+def test_an_agents_late_report_of_an_expected_exit_does_not_excuse_the_next_exit():
     run = Audited(reachable=False)
     run.audit.check("n", ContainerExit(137))
     run.reachable = True

@@ -83,7 +83,7 @@ def test_invalid_manifests_are_explained(loaded, text, message):
     assert message in str(loaded(text).problems)
 
 
-def test_the_cluster_decides_the_scope_of_custom_kinds():
+def test_a_custom_kind_is_accepted_only_if_the_cluster_reports_it_as_namespaced():
     issuer = {**one("Issuer"), "apiVersion": "example.org/v1beta1"}
     objects.require_namespaced([issuer], {("example.org", "Issuer"): True})
     with pytest.raises(Missing, match="cluster-scoped"):

@@ -122,7 +122,7 @@ def test_variables_have_the_precedence_that_ansible_gives_them(tmp_path, files):
     assert [host["port"] for host in loaded(tmp_path, files).scenario.network.place["inventory"]] == [7]
 
 
-def test_a_template_is_an_error_only_at_a_host_with_a_node(tmp_path):
+def test_a_templated_variable_is_rejected_only_if_its_host_is_assigned_a_node(tmp_path):
     files = {"hosts": "first\nsecond ansible_host='{{ ip }}'"}
     assert loaded(tmp_path, files).scenario.network.place["inventory"] == [{"name": "first"}]
     (problem,) = loaded(tmp_path, files, count=2).problems

@@ -171,7 +171,7 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize(("history", "expected"), HISTORIES.values(), ids=HISTORIES)
-def test_status_histories_yield_the_expected_failures(history, expected):
+def test_container_failures_and_their_excuses_are_derived_from_pod_and_job_status_updates(history, expected):
     ledger, late = ContainerLedger(), []
 
     def flush():  # a fault's report arrives only now
@@ -390,7 +390,9 @@ def test_job_results_are_derived_from_pods_without_permission_to_read_jobs():
         ("net", {"labels": {"app.kubernetes.io/name": "geth", "app": "metrics"}}, {}, None),
     ],
 )
-def test_the_container_of_a_node_is_identified(owner, metadata, fields, expected):
+def test_the_node_container_is_identified_by_find_annotation_image_owner_or_label(
+    owner, metadata, fields, expected
+):
     item = pod(f"StatefulSet/{owner}", running(), meta=metadata)
     images = {"metrics": "registry:5000/metrics", "geth": "registry:5000/geth:1"}
     item["spec"]["containers"] = [{"name": name, "image": image} for name, image in images.items()]

@@ -32,7 +32,7 @@ def pod(name, index, status=None, **metadata):
     return {"metadata": metadata, "status": status or {"phase": "Running"}}
 
 
-def test_the_template_is_merged_into_the_job(tmp_path):
+def test_the_pod_template_is_merged_into_the_runner_job(tmp_path):
     (tmp_path / "pod.yaml").write_text(TEMPLATE)
     api, options = Api(), PodOptions(pod_template.read(tmp_path / "pod.yaml"))
     RunnerJob.send(

@@ -65,7 +65,7 @@ REJECTS = '# TYPE p2p_rejects_total counter\np2p_rejects_total{kind="block",code
         'p2p_rejects_total{type="block",code="40001"}',
     ],
 )
-def test_a_misspelt_selector_is_unknown_once_the_intended_series_exists(selector):
+def test_absent_is_unknown_if_its_selector_is_a_misspelling_of_an_existing_series(selector):
     assert fact(f"absent({selector})", OTHERS + REJECTS) is None
     assert fact(f"absent({selector})", OTHERS) is True
 

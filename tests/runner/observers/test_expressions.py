@@ -55,7 +55,7 @@ def warnings(observe):
         ("base64_to_hex('rxNJ+/8=')", "af1349fbff"),
     ],
 )
-def test_expression_evaluates_to_the_expected_value(expression, value):
+def test_expression_follows_operator_precedence_and_is_unknown_for_invalid_operands(expression, value):
     assert repr(fact(expression, RESPONSE)) == repr(value)
 
 
@@ -104,7 +104,7 @@ def test_a_fact_that_can_never_have_a_value_is_reported(expression, reason):
     assert reason in warning
 
 
-def test_valid_expressions_and_presets_are_not_reported():
+def test_valid_expressions_and_presets_cause_no_warnings():
     first = {"x": "layer - $index", "y": "members[?id == '$name'] != null"}
     assert warnings([QUERY, {"facts": first}, {"facts": {"z": "x * 2"}}]) == []
     assert [warning for name in presets() for warning in warnings(name)] == []

@@ -40,7 +40,7 @@ def test_substituted_facts_keep_their_type_and_are_escaped(query, bound):
         {"command": ["sh", "-c", "get $fact.id"]},
     ],
 )
-def test_a_query_waits_for_a_usable_value(query):
+def test_a_query_stays_pending_while_a_referenced_fact_is_missing_or_unsafe_to_substitute(query):
     bound = bind(query, FACTS | {"members": fact_sets.encode([1]), "template": "$height"})
     assert bound.keys() == {"pending"}
     assert bound["pending"]
@@ -56,7 +56,7 @@ def problems(*queries):
     return load({"seatrial": 1, "network": network}).problems
 
 
-def test_the_fact_must_come_from_an_earlier_query():
+def test_a_query_may_reference_only_facts_of_earlier_queries():
     source, user = {"http": "/", "facts": {"layer": "l"}}, {"http": "/$fact.layer", "facts": {"count": "c"}}
     assert not problems(source, user)
     assert len(problems(user, source)) == 1

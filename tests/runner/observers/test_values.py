@@ -34,7 +34,7 @@ from runner.observers.values import InvalidValue, parse_height, parse_timestamp,
         ({"a": 1}, 1),
     ],
 )
-def test_value_is_converted_to_the_expected_scalar_and_type(written, meant):
+def test_numeric_and_boolean_strings_are_converted_but_hashes_and_versions_stay_text(written, meant):
     value = to_scalar(written)
     assert value == meant
     assert type(value) is type(meant)

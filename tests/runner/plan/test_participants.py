@@ -86,7 +86,7 @@ def test_resets_and_baseline_links_spare_the_links_inside_participants():
         ("partition: {shape: halves, of: el}", [4], [4]),
     ],
 )
-def test_predictions_count_the_participants_that_can_vote(fault, sizes, votes):
+def test_predicted_quorum_counts_only_the_participants_that_can_vote(fault, sizes, votes):
     assert predicted(planned(f"for: 9s, {fault}", declared=WITH_CONSENSUS, more=UNLIMITED)) == (sizes, votes)
 
 

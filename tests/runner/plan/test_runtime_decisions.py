@@ -86,7 +86,7 @@ def test_early_end_reschedules_dependent_steps_unless_they_have_started():
     assert "n1" not in model_at(one, 30).running()
 
 
-def test_early_end_starts_the_heal():
+def test_ending_a_step_early_starts_its_heal_immediately():
     one = plan(
         step(
             "s",

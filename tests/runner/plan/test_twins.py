@@ -23,7 +23,7 @@ def planned(text):
     return make(scenario, describe_nodes(scenario.network), 1)
 
 
-def test_a_twin_gets_the_keys_and_starts_behind_the_partition():
+def test_a_twin_copies_the_keys_of_its_original_and_starts_partitioned_from_it():
     plan = planned(TEXT)
     (copy,) = plan.scenario.network.setup
     assert (copy.of, copy.copy_, copy.to) == (("t1",), "$n4.data/key", "$data/key")

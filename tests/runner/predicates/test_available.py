@@ -124,7 +124,7 @@ def test_an_outage_while_all_links_are_slow_prevents_held(outage_ends, verdict):
 
 
 @pytest.mark.parametrize(("outage_ends", "verdict"), [(38, "violated"), (30, "held")])
-def test_reads_alone_do_not_make_a_register_available(outage_ends, verdict):
+def test_a_long_write_outage_violates_available_even_if_reads_succeed(outage_ends, verdict):
     fails = editing(lambda node, t, kind: kind != "read" and 26 < t < outage_ends, outcome="unknown")
     assert result(recorded(fails), "8s").verdict == verdict
 

@@ -37,7 +37,7 @@ def after_hit(journal, check):
         pytest.param({0: 0}, UNKNOWN, id="never connected"),
     ],
 )
-def test_a_degree_is_compared_with_that_just_before_the_fault(degrees, expected):
+def test_the_baseline_for_node_degree_is_taken_just_before_the_fault(degrees, expected):
     assert after_hit(star(degrees), RECOVERS) is expected
 
 

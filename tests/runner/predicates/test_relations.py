@@ -49,7 +49,7 @@ def test_component_count_of_a_single_target_is_unknown():
 
 
 @pytest.mark.parametrize(("fields", "expected"), [({}, VIOLATED), ({"but": "n4"}, HELD)])
-def test_a_single_target_conflicts_with_any_node_that_is_not_excluded(fields, expected):
+def test_no_conflict_compares_a_single_target_with_every_node_that_is_not_excluded(fields, expected):
     check = {"no_conflict": {"fact": "finalized", "of": "n3", **fields}}
     assert result(forked("n4"), check).answer is expected
 
@@ -85,7 +85,7 @@ def test_a_node_on_another_chain_does_not_set_the_highest_tip():
     assert failing(result(forked("n3", ahead=10), {"agree": "head"})) == ["n3"]
 
 
-def test_a_majority_that_lags_on_the_same_chain_does_not_agree():
+def test_a_majority_that_lags_on_the_same_chain_violates_agree():
     check = {"agree": {"fact": "head", "share": "most"}}
     assert result(lambda t, n: chain(t if n == "n3" else min(t, 9)), check).answer is VIOLATED
 
@@ -139,7 +139,7 @@ def test_heights_that_a_lagging_node_skipped_need_no_comparison():
     assert finding.answer is HELD
 
 
-def test_a_rollback_at_a_restart_counts_although_the_window_opens_later():
+def test_a_rollback_at_a_restart_violates_never_back_even_before_the_window_opens():
     def facts(t, node):
         return chain(t) if node != "n1" or t < 10 else "refused" if t < 12.5 else chain(t - 8)
 

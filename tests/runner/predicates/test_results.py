@@ -265,7 +265,9 @@ CASES = [
     CASES,
     ids=[f"{i}-{str(c[0])[:40]}-{c[2].value}" for i, c in enumerate(CASES)],
 )
-def test_predicate_returns_the_expected_result_and_reason(expression, journal, answer, words):
+def test_each_predicate_gives_the_listed_result_and_reason_for_its_example_journals(
+    expression, journal, answer, words
+):
     finding = found(journal, expression)
     assert (finding.answer, finding.reason) == (answer, finding.reason)
     assert words in finding.reason

@@ -131,7 +131,7 @@ def test_wrong_value_is_a_violation_even_if_the_read_back_is_incomplete():
 @pytest.mark.parametrize(
     ("first", "unconfirmed", "verdict"), [(0, {}, "held"), (1, {}, "violated"), (1, {"0": "0"}, "unknown")]
 )
-def test_the_final_audit_replaces_the_blocks_that_were_read_before(first, unconfirmed, verdict):
+def test_the_final_audit_supersedes_earlier_block_read_backs(first, unconfirmed, verdict):
     journal = recorded(walks=True, looks_s=8.0, stored=lambda reader, node, number, due: due + 2.0)
     keys = {**dict.fromkeys("123", "0-430"), "0": f"{first}-431"}
     for node in N:
@@ -162,7 +162,7 @@ def test_requests_in_flight_at_the_first_fault_do_not_lower_the_baseline():
     assert after_split(recorded(answer=answer)) == "violated"
 
 
-def test_cpu_pressure_does_not_make_latency_unknown_if_it_comes_from_waiting_for_blocks():
+def test_latency_caused_by_waiting_for_blocks_stays_conclusive_under_cpu_pressure():
     journal = recorded(answer=lambda node, due: ("ok", 2010.0 - due % 1 * 2000), busy=lambda t: 1.0)
     assert after_split(journal) == "held"
 
@@ -177,7 +177,7 @@ def test_serves_is_unknown_if_all_nodes_of_one_workload_are_stopped(that, verdic
 
 
 @pytest.mark.parametrize(("action", "verdict"), [("power_loss", "held"), ("delay", "unknown")])
-def test_a_node_need_not_serve_reads_at_a_crash_point(action, verdict):
+def test_a_node_is_excused_from_serving_reads_while_its_crash_point_is_armed(action, verdict):
     journal = recorded(reads=lambda writer, reader, due: not (reader == "n2" and 36 < due < 40))
     journal.model(35, {"syscalls": {"n2": [{"do": action}]}}).model(38, {})
     assert always(journal, "no_stale_read").verdict == verdict

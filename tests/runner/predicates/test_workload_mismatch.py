@@ -22,7 +22,9 @@ def result_of(event, predicate, **fields):
 
 
 @LOOKUPS
-def test_other_value_is_quoted_on_one_bounded_line_and_changes_nothing_else(event, fields, predicate):
+def test_mismatched_value_is_quoted_on_one_truncated_line_without_changing_the_verdict(
+    event, fields, predicate
+):
     mismatch = {"stream": 0, "number": 7, "text": "rate\nlimited" + "x" * 5000}
     plain = result_of(event, predicate, **fields)
     quoted = result_of(event, predicate, **fields, mismatch=mismatch)

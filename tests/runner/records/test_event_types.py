@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[3]
 
 
 @pytest.mark.parametrize("folder", ["released/87fb3c1", "released/655a1e8", "released/7b6cc70a", "networks"])
-def test_stored_journals_match_the_types(folder):
+def test_stored_journals_conform_to_the_declared_event_types(folder):
     with tarfile.open(ROOT / "tests" / folder / "runs.tar.xz") as archive:
         files = (archive.extractfile(one) for one in archive if one.name.endswith("journal.jsonl"))
         events = [json.loads(line) for file in files for line in file if line.endswith(b"\n")]

@@ -47,7 +47,7 @@ def read(tmp_path, *events):
 
 
 @pytest.mark.parametrize(("kind", "fields", "changes"), CASES)
-def test_the_reader_upgrades_only_old_journals(tmp_path, kind, fields, changes):
+def test_the_reader_migrates_only_journals_of_an_older_revision(tmp_path, kind, fields, changes):
     event = {"t": 9.0, "event": kind, **fields}
     assert read(tmp_path, OLD, SCAN, event) == [OLD, SCAN, event | changes]
     assert read(tmp_path, OLD | {"revision": journals.REVISION}, SCAN, event)[-1] == event
@@ -60,7 +60,7 @@ def test_an_upgrade_is_idempotent_and_leaves_its_input_unchanged(kind, fields, c
     assert (events, list(journals.upgrade(once))) == (before, once)
 
 
-def test_new_journals_declare_the_revision():
+def test_a_new_journal_header_has_the_current_format_revision():
     nodes = nodes_of(SCENARIO.network)
     assert header(make(SCENARIO, nodes, seed=1), nodes, "run")["revision"] == journals.REVISION
 
@@ -71,7 +71,7 @@ def test_the_judge_reports_a_damaged_old_event(event):
         judge(SCENARIO, [OLD, event])
 
 
-def test_an_old_violation_gets_its_time_and_cause():
+def test_migration_derives_the_time_and_cause_of_an_old_violation_from_its_reason():
     row = {"verdict": "violated", "reason": "at 12.5 s: finalized differs at height 7"}
     current = {**row, "causes": [], "failed_s": 3.0}
     found = verdicts.upgrade({"expectations": [row, current]}, lambda _: [Cause("agree", "finalized")], {})
@@ -80,7 +80,7 @@ def test_an_old_violation_gets_its_time_and_cause():
     assert Cause.from_json(*old["causes"]) == Cause("agree", "finalized", kind="fork", height=7)
 
 
-def test_the_judge_and_the_predicates_import_no_upgrade():
+def test_the_judge_predicates_and_tables_do_not_import_the_migration_package():
     files = [
         file for name in ("judge", "predicates", "tables") for file in ROOT.glob(f"runner/{name}/**/*.py")
     ]

@@ -49,7 +49,7 @@ def test_lines_are_timed_by_file_growth_regardless_of_the_node_clocks(tmp_path):
 
 
 @pytest.mark.parametrize(("skew_s", "shown"), [(120, "00:02:05"), (-60, "23:59:05"), (86400, "00:00:05")])
-def test_older_runs_are_dated_by_timestamps_without_skew_or_time_zone(tmp_path, skew_s, shown):
+def test_older_runs_use_log_timestamps_corrected_for_clock_skew_and_time_zone(tmp_path, skew_s, shown):
     (tmp_path / "times.json").write_text('{"n1": [[1, NaN, 2]]}')
     (tmp_path / "n1.log").write_text("05:30:06 in India\n")
     (tmp_path / "n2.log").write_text(f"23:59:55 before\n{shown} skewed\n00:00:15 after\npanic: boom\n")
@@ -99,7 +99,7 @@ def test_a_long_log_is_bounded_and_keeps_the_error_after_the_heal(tmp_path, monk
     assert ranked(data) == ["ERROR ".ljust(MAX_LINE_CHARS, "x") + "…"]
 
 
-def test_redaction_does_not_shift_the_times(tmp_path):
+def test_redaction_does_not_shift_the_timestamps_of_log_lines(tmp_path):
     secret = register("Zq81-kkPw0-77ab-Xy19-mm3Q")
     try:
         write_logs(tmp_path, [(1, "n1", f"token {secret}"), (2, "n1", "\x1b[31mred\u202e"), (3, "n1", "end")])

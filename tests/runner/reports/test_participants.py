@@ -16,7 +16,7 @@ def state(overlay, **options):
     return scene
 
 
-def test_two_halves_are_two_components():
+def test_halves_connected_only_through_a_helper_are_shown_as_two_components():
     scene = state([("cl1", "cl2"), ("cl3", "cl4"), *(("db", f"el{n}") for n in range(1, 5))])
     assert [set(part) for part in scene.components()] == [clients(1, 2), clients(3, 4)]
     lines = frame(scene, [], now=1, width=80, height=24, paint=Paint())
@@ -31,7 +31,7 @@ def test_only_the_consensus_layer_connects_participants():
     assert [len(state(overlay, consensus=layer).components()) for layer in ("cl", "el")] == [2, 1]
 
 
-def test_complete_participants_are_named_by_number():
+def test_node_list_abbreviates_all_clients_of_a_participant_to_its_number():
     scene = state([])
     assert scene.census() == "4 participants (12 nodes) and 1 helper"
     assert scene.format_nodes([*clients(1, 3), "el2"]) == "participants 1 3 and el2"

@@ -18,5 +18,5 @@ def test_facts_that_differ_between_nodes_are_named():
     assert "height" not in line
 
 
-def test_nodes_with_equal_facts_are_only_listed():
+def test_nodes_with_identical_facts_are_listed_without_repeating_the_facts():
     assert likewise({"height": 1}, {"height": 1}) == "  likewise: n1"

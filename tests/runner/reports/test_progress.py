@@ -172,7 +172,7 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
         ),
     ],
 )
-def test_notable_events_produce_a_progress_line(given, message):
+def test_crashes_fault_lapses_unmet_triggers_and_heals_produce_a_progress_line(given, message):
     assert message in "\n".join(progress_lines([given]))
 
 

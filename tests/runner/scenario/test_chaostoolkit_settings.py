@@ -150,7 +150,7 @@ def cases():
 
 
 @pytest.mark.parametrize("name", cases())
-def test_error_has_the_expected_message_and_position(name):
+def test_invalid_chaos_toolkit_setting_is_reported_with_its_message_line_and_column(name):
     text, message = cases()[name]
     plain, places = marked(text)
     loaded = load(plain, file="x.yaml")

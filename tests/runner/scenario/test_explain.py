@@ -19,7 +19,7 @@ ALL = [name for names in topics().values() for name in names]
 
 
 @pytest.mark.parametrize("topic", ALL)
-def test_every_topic_is_explained(topic):
+def test_every_topic_has_a_description_in_text_and_json(topic):
     entry = explain(topic)
     assert entry["about"]
     assert json.loads(json.dumps(entry)) == entry
@@ -139,5 +139,5 @@ def test_tolerance_and_provider_examples_are_valid_in_a_scenario():
     ("term", "topic"),
     [*SYNONYMS.items(), ("Clock-Skew", "clock"), ("packet_loss", "link"), ("OOM", "starve")],
 )
-def test_a_synonym_explains_its_topic(term, topic):
+def test_a_synonym_resolves_to_its_topic(term, topic):
     assert explain(term)["topic"] == topic

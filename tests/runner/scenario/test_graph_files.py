@@ -114,7 +114,7 @@ def test_hand_written_and_tool_exported_files_load_as_the_same_graph(text, tmp_p
     assert edges_of(load_file(text, tmp_path)) == KITE
 
 
-def test_names_take_precedence_over_generated_ids(tmp_path):
+def test_vertex_names_take_precedence_over_generated_vertex_ids(tmp_path):
     graph = nx.Graph([("n0", "n1"), ("n0", "n2"), ("n1", "n2"), ("n0", "n3")])
     nx.set_node_attributes(graph, {"n0": "n3", "n1": "n1", "n2": "n2", "n3": "n4"}, "name")
     assert edges_of(load_file(written(nx.write_graphml, graph), tmp_path)) == KITE
@@ -177,7 +177,7 @@ def test_the_plan_shows_which_vertex_became_which_node(tmp_path):
         "# exported with 0 #N/A cells\n1 2\n1 3\n2 3\n3 4\n",
     ],
 )
-def test_two_spellings_of_one_vertex_are_one_vertex(content, tmp_path):
+def test_equivalent_numeric_or_unicode_spellings_refer_to_the_same_vertex(content, tmp_path):
     assert edges_of(load_file(content, tmp_path)) == KITE
 
 

@@ -122,7 +122,7 @@ def test_missing_or_invalid_terraform_allowlist_or_host_is_rejected(tmp_path, mo
     assert message in found[0]
 
 
-def test_a_missing_address_is_not_reported_as_an_exclusion(tmp_path):
+def test_a_host_without_an_address_gives_one_error_and_no_allowlist_exclusion_note(tmp_path):
     loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-*]")), file=str(tmp_path / "s.yaml"))
     assert (len(loaded.problems), loaded.notes) == (1, [])
 

@@ -67,7 +67,7 @@ def test_only_the_commands_that_a_step_uses_need_permission():
     assert [len(exec_problems(load(text(step)).scenario)) for step in steps] == [0, 2]
 
 
-def test_a_stored_scenario_has_the_same_requests():
+def test_operation_requests_round_trip_through_the_resolved_scenario():
     first = load(text("{at: 1s, for: 2s, request: {operation: remove, of: n1}}")).scenario
     for one in (first, load(first.resolved).scenario):
         request = one.timeline[0].fault
@@ -76,7 +76,7 @@ def test_a_stored_scenario_has_the_same_requests():
 
 
 @pytest.mark.parametrize(("selector", "targets"), [("", ("n1", "n2", "n3", "n4")), (", of: n5", ("n5",))])
-def test_a_selector_in_the_step_replaces_the_declared_one(selector, targets):
+def test_a_selector_in_the_step_overrides_the_selector_of_the_operation(selector, targets):
     assert (
         plan(f"{{at: 1s, request: {{operation: compact{selector}}}}}").occurrences[0].chosen.targets
         == targets

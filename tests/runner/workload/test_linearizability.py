@@ -73,7 +73,7 @@ def on_their_own(operations):
 
 @needs("porcupine")
 @pytest.mark.parametrize("seeds", [range(1000), range(1000, 11_000)], ids=["sample", "many"])
-def test_porcupine_agrees(seeds):
+def test_linearizability_checker_agrees_with_porcupine_on_random_histories(seeds):
     histories = list(map(random_history, seeds))
     found = list(map(anomalies, histories))
     reference = [result for result, _ in porcupine(histories)]

@@ -106,7 +106,7 @@ def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
 @pytest.mark.parametrize(
     ("first", "code"), [("late", 0), ("late, then fork", 1), ("late, cut short", 3), ("late, unobserved", 3)]
 )
-def test_a_violation_within_the_allowed_number_must_still_satisfy_the_never_rule(user, first, code):
+def test_a_tolerated_violated_trial_blocks_the_launch_unless_it_satisfies_the_never_rule(user, first, code):
     user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
     assert user("gate", "g.yaml", trials=[first, "held"]) == code
 
@@ -145,7 +145,7 @@ def test_a_running_gate_cannot_be_resumed(user):
 
 
 @pytest.mark.parametrize(("rule", "requested"), [("covers: [crash]", True), ("held: 100%", False)])
-def test_only_a_covers_rule_requests_the_analysis_of_large_trials(user, rule, requested):
+def test_a_gate_requests_blind_spot_analysis_only_if_it_has_a_covers_rule(user, rule, requested):
     user.define(1, rule)
     user("gate", "g.yaml")
     assert ["--blind-spots" in trial.options for trial in user.project.started] == [requested]
@@ -211,7 +211,7 @@ def test_the_report_of_a_launch_states_what_was_not_tested(user, old, new, text)
     assert all(text in (user.folder / name).read_text() for name in ("summary.md", "report.html"))
 
 
-def test_a_launch_names_the_scenarios_that_do_not_check_a_never_predicate(user):
+def test_the_launch_summary_names_the_scenarios_that_do_not_check_a_never_predicate(user):
     user.define(1, "never: no_conflict")
     unchecked = "{file: s.yaml, name: blind, times: 1, set: {expect: [{always: up}]}}"
     put(user.project.path / "g.yaml", "times: 1}", f"times: 1}}, {unchecked}")

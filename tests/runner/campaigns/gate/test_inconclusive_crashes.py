@@ -38,7 +38,7 @@ def gaps_of(folder):
 
 
 @pytest.mark.parametrize(("events", "gaps"), JOURNALS.values(), ids=JOURNALS)
-def test_an_unexpected_exit_in_an_inconclusive_trial_leaves_no_crash_unconfirmed(tmp_path, events, gaps):
+def test_an_unexpected_exit_in_an_inconclusive_trial_counts_as_a_possible_crash(tmp_path, events, gaps):
     store(tmp_path, [RUN, *events])
     assert gaps_of(tmp_path) == gaps
     (tmp_path / "verdict.json").unlink()
@@ -54,7 +54,7 @@ DAMAGES = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
-def test_an_unreadable_journal_leaves_no_crash_unconfirmed(tmp_path, damage):
+def test_an_unreadable_journal_counts_as_a_possible_crash(tmp_path, damage):
     store(tmp_path, [RUN, END])
     damage(tmp_path / "journal.jsonl")
     assert gaps_of(tmp_path) == 1
@@ -84,7 +84,9 @@ def test_an_unreadable_journal_blocks_the_launch_even_if_inconclusive_trials_are
     ("journal", "answer"),
     [("", "launch"), ('{"t"', "launch"), ('RUN{"t": 1, "ev', "launch"), ("RUN\0\nRUN", "cannot tell")],
 )
-def test_the_journal_of_a_killed_runner_must_be_readable_up_to_its_last_line(tmp_path, journal, answer):
+def test_a_killed_runners_journal_blocks_the_launch_if_corrupt_before_its_last_line(
+    tmp_path, journal, answer
+):
     (tmp_path / "journal.jsonl").write_text(journal.replace("RUN", json.dumps({"t": 0, **RUN}) + "\n"))
     assert answer_with(tmp_path) == answer
 
@@ -111,7 +113,7 @@ def test_a_journal_cut_short_by_a_killed_runner_does_not_count_as_a_possible_cra
     assert gaps_of(tmp_path) == 0
 
 
-def test_a_node_that_exits_before_the_steady_state_leaves_no_crash_unconfirmed(monkeypatch, tmp_path):
+def test_a_node_exit_before_the_steady_state_counts_as_a_possible_crash(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, expect=[{"before": "faults", "that": "height < 0"}]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.emit("exited", node="n2", code=1))

@@ -34,7 +34,7 @@ def test_prefix_intact_expectation_keeps_re_reading_pre_fault_blocks():
     assert [6, "main6"] in chains.reported("n1", "confirmed", 28)
 
 
-def test_a_restarted_node_reports_and_confirms_an_unchanged_tip():
+def test_an_unchanged_tip_is_journalled_and_confirmed_again_after_a_node_restart():
     chains = PolledChains(tip=lambda node, t: 4, by_height=False).run(3)
     chains.write("started", node="n1", why="restart")
     assert chains.run(3.5).events[-1]["nodes"] == {

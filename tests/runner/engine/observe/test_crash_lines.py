@@ -18,7 +18,7 @@ from faults.agent.monitor.logs.log_excerpt import LogExcerpt
         ("INFO all is well\n", ""),
     ],
 )
-def test_the_fatal_line_since_the_last_start_is_found(tmp_path, log, expected):
+def test_the_crash_line_is_extracted_from_the_log_written_since_the_last_start(tmp_path, log, expected):
     earlier = "panic: before the restart\n"
     (tmp_path / "0.log").write_text(earlier + log)
     assert crash_line(str(tmp_path / "*.log"), len(earlier)) == expected

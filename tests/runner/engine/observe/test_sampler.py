@@ -357,7 +357,7 @@ def test_late_response_gets_the_timestamp_of_its_request():
     assert take(sampler, sample_of([True]), t=2.5)["nodes"]["n1"] == {"observed": {"ok": None}}
 
 
-def test_a_node_is_not_overdue_within_its_timeout():
+def test_a_node_is_not_marked_unresponsive_before_its_query_times_out():
     sampler = observing({**FAST, "timeout": "3s"})
     assert take(sampler, sample_of([True], n1={"ok": True}))["nodes"]["n1"]["observed"] == {"ok": 1.0}
     assert [take(sampler, sample_of([]))["nodes"] for _ in range(6)] == [{}] * 6

@@ -165,7 +165,7 @@ def test_agree_is_unknown_after_a_shallow_reorg_if_an_older_mismatch_is_no_longe
 
 
 @pytest.mark.parametrize(("differing", "expected"), [("", "held"), ("a2", "violated"), ("b1", "violated")])
-def test_older_heights_are_compared_inside_each_layer(differing, expected):
+def test_agree_compares_hashes_below_the_tip_within_each_layer(differing, expected):
     query = {"http": "/", "ports": {"api": 80}, "facts": {"state": {"each": "all", "point": ["n", "hash"]}}}
     groups = [
         {"group": g, "names": g, "count": 2, "run": ["x"], "observe": query | {"layer": g}} for g in "ab"

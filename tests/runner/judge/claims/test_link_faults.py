@@ -138,7 +138,9 @@ def test_probe_buffer_overflow_is_not_counted_as_packet_loss():
     ("parts", "received", "effective"),
     [({"loss": 0.3}, 280, True), ({"loss": 0.3}, 400, False), ({"delay_s": 0.1}, 400, None)],
 )
-def test_packets_that_were_read_late_still_count(parts, received, effective):
+def test_packets_read_late_are_evidence_for_a_loss_fault_but_not_for_a_delay_fault(
+    parts, received, effective
+):
     late = figures(received=received, median=0.1004, doubt="too busy", counts_valid=True)
     found, _ = fault(shaped(late, figures(), **parts))
     assert found.effective is effective

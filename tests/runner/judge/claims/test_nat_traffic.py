@@ -40,9 +40,7 @@ UDP_CASES = {
 
 
 @pytest.mark.parametrize(("flows", "fields", "expected"), UDP_CASES.values(), ids=UDP_CASES)
-def test_udp_flows_with_unknown_addresses_are_classified_as_bypass_or_external_traffic(
-    flows, fields, expected
-):
+def test_udp_flow_that_bypasses_a_partition_is_distinguished_from_external_traffic(flows, fields, expected):
     assert is_bypassed(udp(flows, fields)) == expected
 
 

@@ -101,7 +101,7 @@ def test_a_failed_reflection_is_reported_and_tried_again(monkeypatch, failure, o
     assert agent.load().requests[-1][1]["of"]["n1"]["message"] == "CAM="
 
 
-def test_heights_and_amended_parameters_are_serialized(monkeypatch):
+def test_changed_heights_and_parameters_are_serialized_into_the_grpc_request(monkeypatch):
     agent = Agent(monkeypatch, post={"height": "$height"}).ready()
     agent.grpc.request("heights", {"of": {"n1": 3}}, 1)
     assert agent.requests[-1][1]["calls"]["n1"]["message"] == "CAM="

@@ -36,17 +36,17 @@ def model(**service):
         {"volumes": [{"type": "volume", "source": "nfs"}]},
     ],
 )
-def test_shared_resources_are_rejected(service):
+def test_service_that_shares_resources_outside_its_deployment_is_rejected(service):
     with pytest.raises(Missing, match="would not be isolated"):
         isolate(model(**service), "trial")
 
 
-def test_a_read_only_external_volume_is_not_labelled():
+def test_project_isolation_leaves_a_read_only_external_volume_unchanged():
     isolated = isolate(model(volumes=[{"type": "volume", "source": "live", "read_only": True}]), "trial")
     assert isolated["volumes"]["live"] == {"name": "live", "external": True}
 
 
-def test_a_built_service_keeps_its_image_and_host_name():
+def test_project_isolation_keeps_the_image_and_host_name_of_a_built_service():
     written = model(build={"context": "."}, container_name="node0", networks={"default": None})
     service = isolate(written, "trial")["services"]["a"]
     assert (service["image"], service["container_name"]) == ("mine-a", "trial-node0")
@@ -122,7 +122,7 @@ def test_bind_mount_copies_keep_owners_and_modes(tmp_path, mounted):
         ({}, {"volumes": [{"type": "bind", "source": "/var/run/docker.sock"}]}, 0),
     ],
 )
-def test_exclusive_resources_are_detected(network, service, count):
+def test_fixed_subnets_host_interfaces_and_host_ipc_count_as_exclusive_resources(network, service, count):
     assert len(list(exclusive_resources({**model(**service), "networks": {"default": network}}))) == count
 
 
@@ -152,7 +152,9 @@ def test_sidecar_is_attached_to_the_first_replica_when_replicas_become_separate_
         ({}, {"network_mode": "service:a"}, None),
     ],
 )
-def test_service_is_classified_as_a_task_or_not_from_its_compose_definition(service, other, is_task):
+def test_service_is_a_task_if_awaited_to_complete_or_if_restart_is_no_and_it_has_no_ports(
+    service, other, is_task
+):
     assert tasks({"services": {"a": service, "b": other}}).get("a") is is_task
 
 

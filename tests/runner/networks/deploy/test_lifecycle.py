@@ -67,7 +67,7 @@ def test_a_stored_scenario_keeps_the_deployment_variable(read):
 
 
 @pytest.mark.parametrize("file", ["v1.yaml", ".env", "node.toml"])
-def test_an_edited_compose_file_changes_the_identity(read, tmp_path, file):
+def test_an_edited_compose_input_changes_the_trial_identity(read, tmp_path, file):
     (tmp_path / "v1.yaml").write_text("services: {n: {volumes: [./node.toml:/node.toml]}}")
     (tmp_path / file).write_text("a")
     before = of_scenario(read(**COMPOSE).scenario)
@@ -90,13 +90,13 @@ def test_only_shell_variables_that_reach_compose_change_the_identity(read, tmp_p
     assert changed == ([name] if name in ("NOTE", "UNSET") else [])
 
 
-def test_commands_need_allow_exec(read, tmp_path):
+def test_deploy_commands_require_allow_exec(read, tmp_path):
     outcome = run_scenario(read().scenario, out=tmp_path)
     assert outcome.exit_code == 2
     assert "--allow-exec" in outcome.problems[0]
 
 
-def test_a_failed_up_is_reported_and_undone(read, tmp_path):
+def test_a_failed_up_command_is_reported_and_its_deployment_is_removed(read, tmp_path):
     up = ["sh", "-c", "touch $deployment.$tag; echo no quota >&2; exit 7"]
     scenario = read(deploy={**COMMANDS, "up": up, "logs": ["ls"]}).scenario
     outcome = run_scenario(scenario, out=tmp_path / "runs", options=RunOptions(allow_exec=True))

@@ -17,7 +17,7 @@ def test_estimated_partition_sides_match_those_chosen_at_run_time():
     assert (data["trials"], [one["step"] for one in data["open"]]) == ([], ["split"])
 
 
-def test_only_estimated_times_are_marked():
+def test_plan_output_marks_estimated_times_but_not_fixed_times():
     planned = plan(SPLIT, step("nap", "pause", "n1", "2s", "3s"), count=4)
     faults, _, states = text(planned).partition("predicted network state")
     assert "estimated: from 10s to 2m10s" in faults
