@@ -130,7 +130,7 @@ def test_nodes_that_left_in_an_earlier_step_rejoin_first():
     assert join.event(chosen) == {"do": "start", "nodes": ["n3", "n9"]}
 
 
-def test_leave_without_a_join_is_permanent():
+def test_departed_nodes_stay_down_if_the_churn_has_no_join():
     leave = fault("churn", {"leave": 2, "wipe": False})
     chosen = leave.choose(pool(9, lasting_s=5.0))
     assert [(a, b) for _, a, b in leave.moments(chosen)] == [(0.0, None)] * 2
@@ -200,7 +200,7 @@ def test_upgrade_requires_a_valid_target_version(written):
 
 @settings(max_examples=30)
 @given(st.integers(0, 20), st.sampled_from([{"leave": "6/m"}, {"leave": "6/m", "join": "3/m"}]))
-def test_permanent_departures_are_distinguished_from_temporary_ones(seed, written):
+def test_churn_removes_one_node_permanently_for_each_leave_without_a_join(seed, written):
     one = fault("churn", written)
     chosen = one.choose(pool(20, seed, lasting_s=60.0))
     for_good = [n for n, _, until in one.moments(chosen) if until is None]

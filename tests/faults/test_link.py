@@ -20,7 +20,7 @@ def shaped(model):
     return {(a, b) for a in model.nodes for b in model.nodes if a != b and model.link(a, b)}
 
 
-def test_targeting_nodes_shapes_each_of_their_links_once():
+def test_link_fault_shapes_each_link_of_its_targets_once():
     one = fault("link", {"of": ["n1", "n2"], "delay": "100ms"})
     chosen = one.choose(pool(6))
     model = effect(one, chosen, NAMES)
@@ -34,7 +34,7 @@ def test_link_fault_without_targets_shapes_every_link():
     assert len(shaped(effect(one, one.choose(pool(6)), NAMES))) == 30
 
 
-def test_from_to_shapes_one_direction_and_between_shapes_both():
+def test_link_fault_is_one_way_with_from_and_to_but_bidirectional_with_between():
     one = fault("link", {"from": "n1", "to": {"zone": "us"}, "loss": "5%"})
     assert shaped(effect(one, one.choose(pool(6)), NAMES)) == {("n1", "n2"), ("n1", "n5")}
     two = fault("link", {"between": ["n1", {"zone": "us"}], "loss": "5%"})

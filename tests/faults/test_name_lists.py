@@ -10,6 +10,6 @@ def test_names_beyond_the_limit_are_replaced_by_their_count(most, text):
     assert abbreviate(["a", "b", "c"], most) == text
 
 
-def test_only_three_consecutive_numbers_with_one_prefix_form_a_range():
+def test_names_form_a_range_only_if_at_least_three_share_a_prefix_and_are_consecutive():
     found = ranges(["n9", "n10", "n11", "m12", "m13", "seed", "m14"], "-")
     assert found == [("n9-n11", 3), ("m12", 1), ("m13", 1), ("seed", 1), ("m14", 1)]

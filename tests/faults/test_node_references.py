@@ -44,7 +44,7 @@ def test_number_that_matches_a_node_id_is_a_reference():
     }
 
 
-def test_a_nodes_own_report_of_the_leader_takes_priority_over_those_of_its_peers():
+def test_leader_reference_trusts_the_report_of_the_node_itself_over_those_of_its_peers():
     split = reported_facts("cd02", e1={"leader": "ab01"})
     assert resolve_node_reference("leader", split, ADDRESSES) == {"e1": True, "e2": True, "e3": False}
     master = reported_facts("10.77.0.1", e1={"leader": None})

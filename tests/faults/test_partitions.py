@@ -51,7 +51,7 @@ def test_sides_cover_all_nodes_and_equal_the_connected_components(written, size,
     assert set(chosen.targets) == set(names)
 
 
-def test_zones_shape_makes_one_side_per_zone_named_after_it():
+def test_partition_by_zones_has_one_side_named_after_each_zone():
     found = sides("zones", 7)
     assert found == {"eu": {"n1", "n4", "n7"}, "us": {"n2", "n5"}, "ap": {"n3", "n6"}}
     assert fault("partition", "zones").side_names() is None
@@ -106,7 +106,7 @@ def test_sides_can_be_sized_by_stake():
     ("others", "expected"),
     [("rest", {"a": 2, "b": 8}), ("spread", {"a": 5, "b": 5}), ("bridge", {"a": 2, "b": 2, "bridge": 6})],
 )
-def test_others_setting_assigns_untargeted_nodes_to_sides(others, expected):
+def test_untargeted_nodes_are_assigned_to_sides_according_to_the_others_setting(others, expected):
     found = sides(
         {"shape": "halves", "of": "miners", "others": others}, nodes(10, groups={"miners": 4, "full": 6})
     )

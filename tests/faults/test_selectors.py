@@ -153,7 +153,7 @@ def test_f_is_the_largest_number_of_failures_that_leaves_a_quorum(size, quorum):
 
 
 @given(st.integers(1, 200))
-def test_minority_is_under_half_and_majority_over_it(size):
+def test_minority_is_just_under_half_of_the_nodes_and_majority_just_over_half(size):
     minority, majority = amount_to_count(Amount("minority"), size), amount_to_count(Amount("majority"), size)
     assert 2 * minority < size <= 2 * (minority + 1)
     assert 2 * (majority - 1) <= size < 2 * majority

@@ -49,7 +49,7 @@ def during_second_trial(project, action):
         ("explore", "fork", 1),
     ],
 )
-def test_a_result_is_true_only_for_exit_code_0(project, capsys, name, kind, code):
+def test_campaign_result_is_truthy_only_for_exit_code_0(project, capsys, name, kind, code):
     project.script = lambda: kind
     result = CALLS[name](progress=False)
     assert (result.exit_code, bool(result)) == (code, code == 0)
@@ -68,7 +68,7 @@ def test_ctrl_c_raises_keyboard_interrupt_only_after_the_trials_have_ended(proje
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_an_event_stops_a_campaign_in_another_thread(project, name):
+def test_campaign_in_a_worker_thread_stops_when_its_stop_event_is_set(project, name):
     stop = threading.Event()
     during_second_trial(project, stop.set)
     with ThreadPoolExecutor() as threads:
@@ -94,7 +94,7 @@ def test_sweep_accepts_python_values_and_returns_a_table_of_its_trials(project):
         {"budget": -1},
     ],
 )
-def test_invalid_arguments_start_nothing(project, arguments):
+def test_sweep_rejects_invalid_arguments_before_it_creates_a_run_folder(project, arguments):
     with pytest.raises(seatrial.InputError) as raised:
         seatrial.sweep("s.yaml", **{"values": {"a": [1]}, **arguments})
     assert "--sweep" not in str(raised.value)

@@ -23,7 +23,7 @@ def test_every_public_name_resolves_and_is_typed():
     "options",
     [{"seed": "7"}, {"timeout": -1}, {"lease": 0.1}, {"params": ["a=1"]}, {"params": {"a": object()}}],
 )
-def test_invalid_options_start_nothing(options):
+def test_run_raises_an_input_error_for_invalid_options(options):
     with pytest.raises(seatrial.InputError, match=f"{next(iter(options))}|invalid value"):
         seatrial.run("none.yaml", **options)
 

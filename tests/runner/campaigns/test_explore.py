@@ -96,7 +96,7 @@ def test_shrinking_keeps_a_choice_that_the_failure_needs():
 
 
 @pytest.mark.parametrize("jobs", [1, 3])
-def test_shrinking_simplifies_as_many_choices_at_once_as_there_are_jobs(jobs):
+def test_shrinking_tries_one_candidate_schedule_per_parallel_job(jobs):
     offered = []
 
     def breaks(schedules):
@@ -412,7 +412,7 @@ def test_a_finding_file_has_no_absolute_paths_and_can_be_moved(tmp_path):
         assert Path(load(place / "found.yaml").scenario.folder) == expected
 
 
-def test_a_failed_steps_target_node_can_be_replaced_by_the_leader_role():
+def test_failing_schedule_can_be_retargeted_from_a_named_node_to_the_leader():
     space = SearchSpace([{"for": "1s", "kill": {"pick": "minority"}}], election_s=9)
     steps = tuple(GeneratedStep(0, (), 2 * n, n + 1, victims=(v,)) for n, v in enumerate(["n3", "n1", "n3"]))
     assert [step["kill"] for step in space.timeline(space.aimed_at_leader(steps))] == [

@@ -88,7 +88,9 @@ def test_a_search_cannot_pass_after_an_outage_under_cpu_pressure(tmp_path):
 
 
 @pytest.mark.parametrize(("stalls", "loses"), [("kill", "pause"), ("pause", "kill")])
-def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, stalls, loses):
+def test_shrinking_keeps_the_cause_of_a_failed_recovery_when_the_schedule_triggers_two_bugs(
+    tmp_path, stalls, loses
+):
     search = modelled(tmp_path, SearchSpace([KILL, PAUSE]), stalls=stalls, loses=loses)
     assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
 
@@ -126,7 +128,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
     assert {path.parent.name for path in tmp_path.glob("trials/*/data")} == {"b", "d"}
 
 
-def test_a_finding_caused_by_a_wipe_from_the_default_faults_does_not_end_the_search(tmp_path):
+def test_search_continues_after_a_finding_caused_by_a_default_wipe_fault(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
     assert (found.hazards, found.confirmation_runs, search.coverage.schedules) == (("disk wipe",), 0, 12)

@@ -47,7 +47,7 @@ def masked(*steps, may_share_target=lambda name, other: False):
         "killed while paused",
     ],
 )
-def test_a_fault_is_masked_if_another_fault_leaves_no_time_to_observe_its_effect(step, hiding, harmless):
+def test_fault_is_masked_if_an_overlapping_fault_leaves_no_time_to_observe_the_effect(step, hiding, harmless):
     assert masked(step, hiding) == "hidden"
     assert masked(step, harmless) == ""
 
@@ -61,7 +61,7 @@ def test_a_step_whose_target_is_chosen_at_run_time_may_mask_a_fault_on_any_node(
 
 
 @pytest.mark.parametrize(("defaults", "longest"), [({0}, 1), (set(), 2)], ids=["default", "requested"])
-def test_only_default_schedules_are_rejected_when_one_fault_masks_another(defaults, longest):
+def test_schedule_with_a_masked_fault_is_rejected_unless_the_user_requested_the_fault(defaults, longest):
     too_short = {"for": "2s", "link": {"of": "nodes", "delay": "1s"}}
     links = SearchSpace([too_short], 2, defaults=frozenset(defaults))
     queue = ScheduleQueue(store(), links, 1, Budget(1, None, lambda: 0.0))

@@ -111,7 +111,7 @@ def test_a_fault_kind_is_dropped_after_two_ineffective_attempts_unless_it_mostly
     assert bool(coverage.why_useless("clock", is_requested=is_requested)) == is_dropped
 
 
-def test_a_dropped_requested_fault_is_reported_and_prevents_a_pass(tmp_path):
+def test_search_reports_an_evidence_gap_if_it_drops_a_requested_fault(tmp_path):
     search = modelled(tmp_path, SearchSpace([KILL, FSYNC], 2))
     assert search.run(most=24, within_s=None) is None
     assert search.coverage.faults["fsync"].injected <= 8 < search.coverage.faults["kill"].injected

@@ -62,13 +62,13 @@ def space(monkeypatch):
     return load_space(None, 3, store())
 
 
-def test_each_long_outage_first_runs_alone_on_the_leader(space):
+def test_first_schedule_for_each_long_outage_has_one_step_that_targets_the_leader(space):
     timelines = [space.timeline(space.generate(random.Random(1), first=n)) for n in sorted(space.outages)]
     assert [kinds(timeline) for timeline in timelines] == [{"kill"}, {"isolate"}, {"pause"}, {"fsync"}]
     assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
 
 
-def test_other_faults_overlap_a_long_outage_or_follow_its_end(space):
+def test_long_outage_is_always_the_first_step_and_later_steps_overlap_or_follow_the_outage(space):
     schedules = [space.generate(random.Random(seed)) for seed in range(300)]
     assert not any(step.template in space.outages for steps in schedules for step in steps[1:])
     long = [steps for steps in schedules if steps[0].template in space.outages and len(steps) > 1]
@@ -102,7 +102,7 @@ def test_a_schedule_marked_as_aged_starts_after_the_minimum_network_age():
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
 
 
-def test_a_wipe_from_the_default_faults_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
+def test_search_keeps_injecting_a_default_wipe_fault_and_reports_its_finding_unshrunk(tmp_path):
     steps = [{"restart": {"pick": 1, "wipe": True}}, KILL]
     space = SearchSpace(steps, 2, defaults=frozenset({0, 1}))
     one = Scripted(load(MISSING).scenario, space, tmp_path, 7)

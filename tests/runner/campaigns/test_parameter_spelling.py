@@ -68,7 +68,7 @@ def test_tables_and_plots_show_parameter_values_as_written(tmp_path, tags):
     assert len(set(axis.positions.values())) == len(tags)
 
 
-def test_a_parameter_is_numeric_unless_two_of_its_values_spell_the_same_number():
+def test_parameter_is_numeric_unless_two_values_are_different_spellings_of_one_number():
     assert factor("rate", ["0.10", "1.50"]).numbers == {"0.10": 0.1, "1.50": 1.5}
     assert factor("lasting", ["60s", "1m"]).is_number
     assert not factor("tag", ["1.1", "1.10"]).is_number

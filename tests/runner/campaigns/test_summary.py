@@ -85,7 +85,7 @@ def test_runs_are_grouped_only_if_their_conditions_are_identical(run, tmp_path):
     assert groups(tmp_path) == [({"network.nodes.count": "9"}, 2, 2), ({"network.nodes.count": "20"}, 1, 1)]
 
 
-def test_groups_are_labelled_by_parameter_instead_of_the_fields_it_changes(run, tmp_path):
+def test_groups_are_labelled_by_parameter_and_not_by_the_fields_that_use_the_parameter(run, tmp_path):
     for name, lasting in (("a", "30s"), ("b", "8s"), ("c", "2m")):
         run(name, ("for: 8s", f"for: {lasting}"), ("parameters: {}", f"parameters: {{lasting: {lasting}}}"))
     assert groups(tmp_path) == [({"lasting": value}, 1, 1) for value in ("8s", "30s", "2m")]
@@ -147,7 +147,7 @@ def test_runs_of_different_node_releases_are_summarized_in_separate_groups(run, 
     assert "1 of 4 trials did not record" in unrecorded
 
 
-def test_parameter_values_run_with_different_releases_are_labelled_by_their_inputs(run, tmp_path):
+def test_group_labels_include_the_inputs_if_parameter_values_ran_on_different_releases(run, tmp_path):
     for lasting, sha256 in (("8s", "aaaa"), ("30s", "bbbb")):
         built_from(run(lasting, ("parameters: {}", f"parameters: {{lasting: {lasting}}}")), sha256)
     assert {values["inputs"] for values, _, _ in groups(tmp_path)} == {"#1", "#2"}

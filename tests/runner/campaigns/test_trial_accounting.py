@@ -80,7 +80,7 @@ SWEEP = "sweep s.yaml --sweep a=1 --times 3"
 
 
 @pytest.mark.parametrize("edited", ["node", "node.toml"])
-def test_a_sweep_resumes_from_its_folders_with_the_same_inputs_only(call, project, edited):
+def test_sweep_resumes_from_its_trial_folders_only_if_its_inputs_are_unchanged(call, project, edited):
     assert call(SWEEP, "fork", "interrupted")[0] == 4
     (file,) = Path().glob("runs/*/sweep.json")
     file.write_text(json.dumps(json.loads(file.read_text()) | {"trials": []}))

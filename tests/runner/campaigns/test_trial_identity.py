@@ -79,7 +79,7 @@ def test_editing_an_input_file_changes_the_trial_identity(project, file, old, ne
     assert (not differences(before, after, ignore_release=True)) == release
 
 
-def test_outputs_labels_and_the_checkout_folder_are_not_inputs(project):
+def test_trial_identity_ignores_outputs_labels_and_the_checkout_folder(project):
     before = trial(project, lambda: (project / "node.log").write_text("one"))
     moved = shutil.copytree(project, project.with_name("b"))
     put(moved / "notes.txt", "v1", "v2")

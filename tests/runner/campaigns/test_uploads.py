@@ -59,7 +59,7 @@ def test_only_referenced_files_of_the_project_are_sent(project, tmp_path):
     assert os.access(f"{pod}{script}", os.X_OK)
 
 
-def test_an_oversized_upload_names_its_largest_file(project, tmp_path):
+def test_error_for_an_oversized_upload_names_the_largest_file(project, tmp_path):
     os.truncate(project / "chaos/tokens/n1", uploads.MAX_DATA_BYTES)
     with pytest.raises(SetupError, match=r"limit of 256 MiB; the largest is .*tokens/n1"):
         sent(project / "chaos/trial.yaml", tmp_path / "pod")

@@ -122,7 +122,7 @@ def test_background_processes_outlive_an_action_but_not_a_probe(opened):
     assert not runs(kept)
 
 
-def test_only_background_processes_marked_keep_outlive_the_server(opened):
+def test_background_process_outlives_the_server_only_with_the_keep_option(opened):
     kept = opened.run(sample_activity("leave_behind"), keep=True)["output"]
     ended = opened.run(sample_activity("leave_behind"))["output"]
     opened.run(sample_activity("kill_guard", note=os.devnull))
@@ -201,7 +201,7 @@ def test_tolerance_is_checked_against_the_output_of_each_run(opened):
         ),
     ],
 )
-def test_failing_tolerance_probe_leaves_the_result_unknown(opened, provider, why):
+def test_result_is_unknown_if_the_probe_that_checks_the_tolerance_fails(opened, provider, why):
     judge = {"type": "probe", "name": "judge", "provider": provider}
     done = opened.run({**sample_activity("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"]) == ("succeeded", None)
@@ -317,7 +317,7 @@ def test_missing_chaoslib_is_reported_with_the_install_command(program, tmp_path
     )
 
 
-def test_controls_wrap_activities_and_those_in_user_settings_are_ignored(program, tmp_path):
+def test_activities_are_wrapped_by_the_given_controls_but_not_by_controls_in_user_settings(program, tmp_path):
     def control(label, **more):
         provider = {"type": "python", "module": "recording_control", "arguments": {"label": label}}
         return {"name": label, "provider": provider, **more}
@@ -386,7 +386,7 @@ def test_activity_is_validated_without_being_run(opened, activity, problem):
     assert problem in found if problem else found == ""
 
 
-def test_end_request_cancels_running_activities_and_later_ones_still_run(opened):
+def test_end_request_cancels_running_activities_but_does_not_block_later_activities(opened):
     slow = {opened.ask("run", activity=sample_activity("wait", seconds=100), within_s=200) for _ in range(3)}
     opened.ask("end")
     ended = [opened.hear() for _ in slow]
@@ -436,7 +436,7 @@ def probe(module: str, func: str, **more: Any) -> dict[str, Any]:
     return {"name": func, "type": "probe", "provider": provider, **more}
 
 
-def test_import_side_effects_are_kept_for_a_module_and_isolated_from_others(opened):
+def test_import_side_effects_apply_only_to_activities_of_the_imported_module(opened):
     thread_on_import, chdir_on_import = probe("thread_on_import", "ask"), probe("chdir_on_import", "where")
     for one in (thread_on_import, chdir_on_import, probe("os", "getcwd")):
         assert opened.check(one) == ""

@@ -72,7 +72,7 @@ def test_every_omission_is_noted_in_a_scenario_comment(file):
         assert str(item) in comments
 
 
-def test_scenario_imported_without_a_network_reports_it_as_missing():
+def test_imported_scenario_fails_to_load_if_the_experiment_defines_no_network():
     imported = import_(read(EXPERIMENTS[0]))
     assert "write 'network: FILE' here" in imported.text
     assert [p.message[:24] for p in load(imported.text, file="x.yaml").problems] == [

@@ -143,7 +143,9 @@ def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
         ("held", 5, "plan", "failed", False),
     ],
 )
-def test_status_and_deviated_follow_from_the_verdict(scenario, word, code, why, status, deviated):
+def test_verdict_determines_the_status_and_deviated_fields_of_the_journal(
+    scenario, word, code, why, status, deviated
+):
     result = journal(scenario, events(why), verdict(word, code))
     assert (result["status"], result["deviated"]) == (status, deviated)
 
@@ -163,7 +165,7 @@ def test_journal_has_one_entry_per_occurrence(scenario):
     assert poke["activity"]["provider"]["type"] == "process"
 
 
-def test_unverified_fault_makes_the_final_steady_state_unmet(scenario):
+def test_final_steady_state_is_not_met_if_a_fault_is_unverified(scenario):
     after = journal(scenario, events(), verdict())["steady_states"]["after"]
     assert after["steady_state_met"] is False
     assert (

@@ -57,7 +57,7 @@ def test_check_warns_about_ineffective_faults_and_missing_expectations(call, fol
     assert "  ! the scenario has no expectations" in call("plan", "mute.yaml").stdout
 
 
-def test_repeated_param_option_warns_which_value_is_used(call, folder):
+def test_check_warns_about_a_repeated_param_option_and_names_the_value_used(call, folder):
     text = "params: {lasting: 2s}\n" + (folder / "good.yaml").read_text()
     (folder / "asks.yaml").write_text(text)
     done = call("check", "asks.yaml", "--param", "lasting=3s", "--param", "lasting=4s")

@@ -57,7 +57,7 @@ def test_import_notes_behaviour_that_differs_from_chaos_toolkit(call, folder):
         assert [f"note: {n}" for n in imported.get("notes", [])] == notes
 
 
-def test_a_scenario_that_exists_is_not_overwritten(call, folder):
+def test_import_does_not_overwrite_an_existing_scenario(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     before = (folder / "good.yaml").read_text()
     done = call("import", "poke.json", "-o", "good.yaml")

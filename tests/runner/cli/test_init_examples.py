@@ -17,7 +17,7 @@ def test_every_copied_example_passes_the_check_command(call, folder, name):
     assert checked.exit_code == 0, checked.stderr
 
 
-def test_scripts_stay_executable(call, folder):
+def test_init_preserves_the_executable_bit_of_copied_scripts(call, folder):
     call("init", "--from", "attach", "chaos")
     assert os.access(folder / "chaos/attach/network.sh", os.X_OK)
     assert not os.access(folder / "chaos/attach/split.yaml", os.X_OK)

@@ -12,7 +12,7 @@ from runner.networks.kubernetes.job import JobEnded
 from tests.runner.cli.valid_scenario import GOOD
 
 
-def test_plan_rights_prints_wildcard_free_roles_for_the_given_namespaces(call):
+def test_plan_rights_command_prints_a_role_without_wildcards_for_each_namespace(call):
     done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
     manifests = list(yaml.safe_load_all(done.stdout))
     places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in manifests]

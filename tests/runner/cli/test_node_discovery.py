@@ -34,7 +34,7 @@ def test_check_does_not_run_discovery(call, discoveries):
     assert not discoveries
 
 
-def test_plan_discovers_the_nodes_first(call, discoveries):
+def test_plan_command_runs_discovery_and_lists_the_discovered_nodes(call, discoveries):
     done = call("plan", "good.yaml", "--network", "pods.yaml", "--seed", 3, "--json")
     assert discoveries == ["kubernetes"]
     assert json.loads(done.stdout)["nodes"] == [f"miner-{i}" for i in range(6)]

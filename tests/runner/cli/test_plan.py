@@ -5,7 +5,7 @@ import json
 import pytest
 
 
-def test_plan_with_a_random_seed_prints_how_to_reproduce_it(call, folder):
+def test_plan_command_prints_a_command_to_reproduce_the_plan_if_the_seed_is_random(call, folder):
     for command in (["plan"], ["run", "--dry-run"]):
         output = call(*command, "good.yaml").stdout
         seed = output.partition("seed ")[2].split()[0]

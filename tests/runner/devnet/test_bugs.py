@@ -291,7 +291,7 @@ def test_missing_bug_folder_is_rejected(tmp_path):
 
 
 @pytest.mark.parametrize("seed", [10, 23, 26])
-def test_all_nodes_finalize_despite_pauses_with_the_finalizes_without_quorum_bug(seed):
+def test_nodes_with_the_quorum_bug_all_finalize_even_if_some_are_paused_early(seed):
     rng = random.Random(seed)
     s = Simulation(9, bugs=["finalizes-without-quorum"], seed=seed)
     s.delay_s = (0.001, 0.1)

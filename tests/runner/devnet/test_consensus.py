@@ -86,7 +86,7 @@ def other_layer(start: int) -> int:
     return next(layer for layer in range(start, start + 500) if 0 not in proposers(layer, 4)[:2])
 
 
-def test_a_vote_follows_a_quorum_of_acks_and_is_stored_before_it_is_sent():
+def test_node_stores_its_vote_before_sending_and_votes_only_after_a_quorum_of_acks():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.01)
@@ -153,7 +153,7 @@ def test_node_does_not_vote_after_its_clock_goes_back():
     assert len(bench.voted) == 1
 
 
-def test_node_does_not_vote_from_a_source_older_than_its_previous_one():
+def test_node_does_not_vote_from_a_source_checkpoint_older_than_that_of_its_last_vote():
     bench = Bench()
     a = other_layer(1)
     bench.core.voted_source = a + 1
@@ -219,7 +219,7 @@ def test_early_votes_count_once_their_block_arrives():
     assert bench.core.ledger.justified == block
 
 
-def test_a_block_from_the_future_is_refused_and_one_within_the_tolerance_is_not():
+def test_block_from_the_future_is_refused_unless_within_the_clock_tolerance():
     bench = Bench()
     bench.tick(3.4)
     bench.block(5)
@@ -259,7 +259,7 @@ class TestMemory:
         assert bench.voted == [block.hash]
         assert self.show(bench, b, blank=0).hash in bench.voted
 
-    def test_votes_from_before_its_restart_do_not_let_a_wiped_node_vote(self):
+    def test_wiped_node_does_not_resume_voting_after_seeing_only_votes_from_before_its_restart(self):
         bench = Bench(memory=False)
         layer = other_layer(3)
         bench.core.recall_after = layer

@@ -104,7 +104,7 @@ def client(tmp_path) -> Iterator[Client]:
     one.close()
 
 
-def test_forked_node_gets_its_own_session_waits_for_release_and_has_its_exit_reported(client):
+def test_spawner_holds_a_node_in_a_new_session_until_released_and_reports_the_exit(client):
     client.ask_for(1)
     started = client.reply()
     assert started["name"] == "v1"

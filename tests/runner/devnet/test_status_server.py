@@ -120,7 +120,7 @@ def test_fragmented_post_body_may_be_followed_by_a_pipelined_request(served):
         (b"GET /" + b"a" * (MAX_REQUEST + 1), 431),
     ],
 )
-def test_closing_and_invalid_requests_get_a_well_formed_http_status(served, request_bytes, status):
+def test_server_returns_an_http_status_for_invalid_and_non_keep_alive_requests(served, request_bytes, status):
     assert served.talk(request_bytes).startswith(f"HTTP/1.1 {status} ".encode())
 
 

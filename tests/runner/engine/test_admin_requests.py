@@ -59,7 +59,7 @@ def loaded(request):
         ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )
-def test_may_fail_option_excuses_an_error_response_but_not_a_missing_response(
+def test_request_that_may_fail_succeeds_on_an_error_response_but_not_on_a_missing_response(
     fields, response, strict, lenient
 ):
     assert result_of(Request(**fields), {"n1": response})["status"] == strict
@@ -76,7 +76,9 @@ def test_may_fail_option_excuses_an_error_response_but_not_a_missing_response(
         (True, {"n1": 5.5, "n2": 7.0}, None),
     ],
 )
-def test_only_a_crash_point_during_the_request_excuses_a_missing_response(may_fail, crashes, verified):
+def test_missing_response_is_excused_only_if_a_crash_point_triggers_during_the_request(
+    may_fail, crashes, verified
+):
     responses = {"n1": {"why": "reset"}, "n2": {"why": "timeout"}, "n3": {"status": 200}}
     result = result_of(Request(http="/", may_fail=may_fail), responses)
     index = JournalIndex(

@@ -37,7 +37,7 @@ def test_wait_for_a_node_that_never_restarts_is_bounded(run):
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 360, abs=0.1)]
 
 
-def test_run_does_not_wait_for_a_node_that_another_fault_keeps_down(run):
+def test_run_stops_waiting_for_a_restart_if_a_fault_takes_the_node_down_again(run):
     awaited(run, 25.0)
     run.clock.at(26.0, lambda: run.hosts.emit("down", node="n1", gone=[], leaked_s=0.0))
     assert run.end()[0] == "plan"

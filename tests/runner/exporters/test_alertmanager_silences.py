@@ -29,7 +29,7 @@ def silencing(alerts, matchers, recover="5m"):
     return exporter_of(f"alertmanager:{alerts.url}?recover={recover},{matchers}")()
 
 
-def test_matching_alert_is_silenced_during_the_fault_and_notifies_after_it(alerts):
+def test_matching_alert_is_silenced_during_the_fault_and_delivered_after_the_heal(alerts):
     target = silencing(alerts, "testnet=first", recover="0s")
     target.send(BEGINS)
     alerts.fire("Stalled", testnet="first")
@@ -126,7 +126,9 @@ def test_manually_deleted_silence_is_not_recreated_until_the_next_run(alerts):
         ('testnet=~"\\d+", testnet!~"1.*"', "23", "13"),
     ],
 )
-def test_matchers_silence_only_matching_alerts(alerts, matchers, meant, not_meant):
+def test_silence_covers_only_alerts_whose_labels_satisfy_the_configured_matchers(
+    alerts, matchers, meant, not_meant
+):
     target = silencing(alerts, matchers, recover="0s")
     target.send(BEGINS)
     alerts.fire("Meant", testnet=meant, of=matchers)

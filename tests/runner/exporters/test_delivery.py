@@ -98,7 +98,7 @@ def test_permanent_errors_and_exporter_exceptions_are_not_retried():
     assert target.got == [{"event": "progress", "n": 3}]
 
 
-def test_exporter_is_called_after_its_requested_delay_without_new_events():
+def test_exporter_is_called_again_after_the_delay_it_requested_even_if_no_event_arrives():
     class Asks(Target):
         calls = 0
 
@@ -138,7 +138,7 @@ def test_final_flush_is_retried_and_its_failure_is_reported():
     assert left(*[RetryableError("busy")] * 1000, within_s=1) == ["it did not receive the final update: busy"]
 
 
-def test_retry_after_delay_is_honoured_during_shutdown():
+def test_shutdown_does_not_retry_before_the_delay_that_the_server_requested():
     requests, requested = [], threading.Event()
 
     def throttle(events):

@@ -44,7 +44,7 @@ def test_isolate_notification_names_only_the_isolated_node_and_its_host():
     assert notice.text == "one: split (isolate) is active on v3 (host chain-3)"
 
 
-def test_unhealthy_network_is_notified_once_until_it_recovers():
+def test_unhealthy_network_causes_one_notification_per_unhealthy_period():
     unhealthy, pause = (
         event("waiting", 1.0, **UNHEALTHY),
         event("waiting", 2.0, **UNHEALTHY | {"why": "pause"}),
@@ -67,7 +67,7 @@ def test_flapping_or_rolling_fault_has_one_start_and_one_end_notification():
     ]
 
 
-def test_interrupted_flapping_fault_is_notified_as_ended():
+def test_end_notification_is_sent_when_a_flapping_fault_is_interrupted():
     flap = step("flap", 2.0, 9.0, spans=[[2.0, 3.0, None], [8.0, 9.0, None]])
     broken_off = [event("heal", 4.0, why="interrupt"), event("healed", 4.0, left=[])]
     notices = noticed(run(), flap, model(2.0), model(3.0), *broken_off)
@@ -79,14 +79,14 @@ def test_instantaneous_fault_produces_a_single_notification():
     assert [n.text for n in notices[1:]] == ["one: again (partition) was applied to v2"]
 
 
-def test_failed_heal_and_its_later_cleanup_are_each_notified_once():
+def test_failed_heal_and_its_later_cleanup_each_cause_one_notification():
     left = event("healed", 5.0, left=["a rule on v1"])
     notices = noticed(run(), left, left, event("healed", 6.0, left=[]))
     assert [n.event for n in notices] == ["run-began", "left-behind", "undone"]
     assert "a rule on v1" in notices[1].text
 
 
-def test_parallel_trials_are_notified_separately_including_a_killed_trial():
+def test_each_parallel_trial_has_its_own_notifications_even_if_it_is_killed():
     two = [{**run("two"), "of": "b"}, {**step(), "of": "b"}, {**model(2.0), "of": "b"}]
     one = [{**e, "of": "a"} for e in TRIAL]
     over = {"event": "exit", "wall": "2026-11-24T10:00:09+00:00", "code": 0}
@@ -95,7 +95,7 @@ def test_parallel_trials_are_notified_separately_including_a_killed_trial():
     assert [n.event for n in notices if n.run == "two"] == ["run-began", "fault-began", "run-lost"]
 
 
-def test_gate_decision_and_stop_reason_are_notified():
+def test_notifications_report_the_gate_decision_and_the_stop_reason():
     wall = {"wall": "2026-11-24T10:00:09+00:00"}
     gate = {
         "event": "gate",
@@ -112,7 +112,7 @@ def test_gate_decision_and_stop_reason_are_notified():
     ]
 
 
-def test_verdict_is_notified_even_if_the_run_start_event_was_lost():
+def test_verdict_notification_is_sent_even_if_the_run_start_event_was_lost():
     assert [n.text for n in noticed(VERDICT)] == LINES[-1:]
 
 

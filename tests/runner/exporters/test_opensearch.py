@@ -50,7 +50,7 @@ def test_events_are_indexed_after_startup_and_match_the_documented_query(server)
     assert [s["name"] for s in server.ask("GET", "/_data_stream/first")["data_streams"]] == ["first"]
 
 
-def test_delivery_retries_during_a_full_disk_block_without_duplicates(server):
+def test_delivery_is_retried_without_duplicates_while_a_full_disk_blocks_the_index(server):
     assert finish_all([delivery(server, "full", EVENTS[:1])], 300) == []
     server.ask("PUT", "/full/_settings", {"index.blocks.read_only_allow_delete": True})
     waits = delivery(server, "full")

@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_blind_spot_remedy_for_a_constant_height_is_to_make_the_height_rise():
+def test_remedy_for_a_rollback_blind_spot_asks_for_a_rising_height_if_the_height_is_constant():
     verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
@@ -140,7 +140,7 @@ def test_faulted_nodes_and_bystanders_are_examined_separately():
     assert spots(verdict, "stuck_node") == {("always", ("n4",))}
 
 
-def test_a_window_in_the_middle_of_the_run_covers_only_its_period():
+def test_defect_is_listed_as_covered_only_for_the_window_of_its_expectation():
     verdict = analysed(journal().events(), "{during: crash, that: no_crash}")
     assert [one.period for one in verdict.would_have_caught if one.defect == "crash"] == ["during crash"]
 

@@ -56,7 +56,7 @@ def test_crash_or_log_line_outside_the_fault_does_not_violate_a_during_expectati
     assert verdict(logged, {"not": {"log": "panic"}}) == "held"
 
 
-def test_no_crash_is_unknown_for_a_node_that_is_still_down_from_a_crash_before_the_window():
+def test_no_crash_predicate_is_unknown_for_a_node_that_is_still_down_from_a_crash_before_the_window():
     assert verdict(crash(split(), 8), "no_crash") == "unknown"
     restarted = crash(split(), 8).add("started", 8.5, node="n2", pid=4, why="policy")
     assert verdict(restarted, "no_crash") == "held"
@@ -94,19 +94,19 @@ def test_during_window_spans_all_of_a_staggered_kill():
     assert verdict(journal, "synced", of="crash") == "violated"
 
 
-def test_violation_during_a_gradual_onset_counts_even_if_another_condition_skips_the_onset():
+def test_violation_in_a_gradual_onset_counts_even_if_a_sibling_condition_skips_the_onset():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", {"not": "height < 0"}, of="crash") == "violated"
 
 
-def test_stalled_is_required_only_while_all_targets_of_a_staggered_kill_are_down():
+def test_stalled_predicate_is_checked_only_while_all_targets_of_a_staggered_kill_are_down():
     journal = kills(lambda t, node: chain(min(t, 16) if t < 20 else t), STAGGERED)
     (found,) = results(journal, expect("during", {"stalled": "height"}, of="crash"))
     assert (found.verdict, len(found.caveats)) == ("held", 1)
 
 
 @pytest.mark.parametrize(("roll", "expected"), [(None, (True, 1)), (Roll.model_construct(), (False, 0))])
-def test_during_window_skips_a_gradual_onset_and_heal_with_a_caveat_unless_the_fault_rolls(roll, expected):
+def test_fault_window_skips_a_gradual_onset_and_heal_with_a_caveat_unless_the_fault_rolls(roll, expected):
     journal = Journal(World(list(N), lambda t, node: chain(10 if 10 < t < 19 else t)), until=40)
     spans = [[10, 26, ["n4"]], [20, 34, ["n5"]]]
     journal.split(10, 34, SIDES).step("split", "isolate", 10, 34, spans=spans, claims=())
@@ -153,7 +153,7 @@ def test_repeated_pauses_do_not_renew_the_grace_of_a_silent_node(silent_from, ex
 
 
 @pytest.mark.parametrize(("until", "expected"), [(25, "unknown"), (15, "held")])
-def test_tolerate_period_does_not_restart_with_each_flap(until, expected):
+def test_tolerated_failure_period_does_not_restart_with_each_flap(until, expected):
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < until}, FLAPS, whole=True)
     assert verdict(journal, "synced", of="crash", tolerate=parse_duration("2s")) == expected
 
@@ -179,7 +179,7 @@ def test_blind_spot_analysis_distinguishes_the_targets_of_each_occurrence():
 
 
 @pytest.mark.parametrize(("leaderless_s", "expected"), [(1, "held"), (9, "unknown")])
-def test_expectation_is_unknown_if_where_selects_no_node_for_long(leaderless_s, expected):
+def test_expectation_is_unknown_if_its_where_filter_matches_no_node_for_too_long(leaderless_s, expected):
     journal = split(lambda t, node: {**chain(t), "leader": node == "n1" and not 0 < t - 12 < leaderless_s})
     assert verdict(journal, {"progress": {"fact": "height", "where": "leader"}}) == expected
 
@@ -205,14 +205,14 @@ def redrawn():
         ("always", "", ["violated"]),
     ],
 )
-def test_step_name_as_a_selector_means_the_targets_of_the_occurrences_being_judged(phase, of, expected):
+def test_step_name_selects_the_targets_of_the_occurrences_being_judged(phase, of, expected):
     base = expect(phase, "synced", of=of, **({"within": "4s"} if of else {}))
     expectation = replace(base, that=base.that.model_copy(update={"of": ("crash",)}))
     assert [one.verdict for one in results(redrawn(), expectation)] == expected
 
 
 @pytest.mark.parametrize("silent_s", [0, 1])
-def test_unchanged_compares_with_the_value_before_a_restart(silent_s):
+def test_unchanged_predicate_is_violated_if_a_fact_changes_across_a_restart(silent_s):
     def facts(t, node):
         if node == "n3" and 10 < t <= 10 + silent_s:
             return "refused"
@@ -233,12 +233,12 @@ def test_a_steady_state_without_a_hold_is_judged_on_its_last_sample():
 
 
 @pytest.mark.parametrize(("height", "expected"), [(0, "unknown"), (1, "held")])
-def test_no_conflict_holds_on_a_halted_chain_unless_it_is_still_at_genesis(height, expected):
+def test_no_conflict_predicate_holds_on_a_halted_chain_but_is_unknown_at_genesis(height, expected):
     journal = split(lambda t, node: {"finalized": [height, "same"]})
     assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
 
 
-def test_share_none_forbids_a_condition_at_every_node():
+def test_condition_with_a_share_of_none_is_violated_if_any_node_meets_the_condition():
     world = World(list(N))
     world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]
     journal = Journal(world, until=20)

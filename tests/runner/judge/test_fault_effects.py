@@ -32,7 +32,7 @@ def limited_memory(used=10 * MIB, **sample):
     return starved((17.0, during), (20.5, after), memory=64 * MIB)
 
 
-def test_another_steps_cpu_limit_does_not_verify_a_memory_limit_that_was_never_reached():
+def test_unreached_memory_limit_stays_unverified_despite_an_overlapping_cpu_limit():
     journal = starved((17.0, memory(10 * MIB, memory_limit=64 * MIB)), memory=64 * MIB, cpu=0.2)
     journal.step("slow", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
     own_limits = {"bad": {"memory": {"n1": 64 * MIB}}, "slow": {"cpu": {"n1": 0.2}}}

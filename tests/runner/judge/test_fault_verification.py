@@ -42,7 +42,7 @@ def test_heartbeats_verify_a_partition_and_give_its_start_and_heal_times():
     assert interval.leaked_s == pytest.approx(0.04)
 
 
-def test_packets_crossing_a_partition_disprove_it_with_the_time_range():
+def test_partition_is_disproved_by_crossing_packets_and_the_reason_gives_their_time_range():
     journal = commanded(healthy_journal()).beats(
         PAIRS[:1], (10.04, False), (12.31, True), (14.02, False), (20.05, True)
     )
@@ -320,7 +320,7 @@ def test_every_respawn_during_a_kill_must_be_killed_again(kills, effective):
     assert fault(journal, "crash")[0].effective is effective
 
 
-def test_a_claim_that_fails_without_evidence_disproves_the_fault(monkeypatch):
+def test_failed_claim_disproves_the_fault_even_if_the_claim_lists_no_evidence(monkeypatch):
     failing = replace(claims()["down"], prove=lambda *_: ClaimResult(False, True))
     monkeypatch.setattr(fault_verification, "claims", lambda: {**claims(), "down": failing})
     found, verdict = fault(healthy_journal().kill(10, 20, ["n1"]), "crash")
@@ -445,7 +445,7 @@ def test_lease_expiry_is_recorded_as_ending_the_fault():
     assert found.ended_by == "lease"
 
 
-def test_heal_of_an_overlapped_partition_is_verified_when_the_later_one_ends():
+def test_heal_of_the_first_of_two_overlapping_partitions_is_verified_when_the_second_ends():
     def journal(*back):
         made = commanded(healthy_journal(until=40)).step(
             "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}

@@ -58,12 +58,12 @@ def test_the_start_up_grace_ends_once_the_node_has_reported():
     assert verdict(events, expect("always", {"never_back": "finalized"})) == "unknown"
 
 
-def test_node_that_reports_no_facts_after_a_restart_makes_never_back_unknown():
+def test_never_back_predicate_is_unknown_if_a_node_reports_no_facts_after_a_restart():
     events = restart(lambda t, node: {} if node == "n3" and t > 20 else chain(t))
     assert verdict(events, expect("after", {"never_back": "finalized"}, of="crash", within="5s")) == "unknown"
 
 
-def test_fork_depth_is_a_lower_bound_while_another_node_is_unobserved():
+def test_fork_depth_limit_is_unknown_for_a_target_while_one_of_its_peers_is_unobserved():
     events = split(lambda t, node: "status 503" if node == "n3" and t > 10 else chain(t))
     assert verdict(events, Expectation("forks", "always", Is(bound="fork_depth <= 2", of="n1"))) == "unknown"
 
@@ -73,7 +73,7 @@ def test_progress_gain_is_unknown_if_sampling_stopped_early():
     assert verdict(events, expect("always", {"progress": {"fact": "height", "gain": 8}})) == "unknown"
 
 
-def test_prefix_intact_is_unknown_until_reconfirmed_after_finalized_blocks_were_replaced():
+def test_prefix_intact_predicate_is_unknown_until_replaced_finalized_blocks_are_reread():
     nodes = ("n1", "n2", "n3")
     script = Script(
         "chain", nodes, 12, 36, Episode("partition", ("n3",), 14, 20), (Episode("rewrite", ("n3",), 29, 37),)
@@ -83,7 +83,7 @@ def test_prefix_intact_is_unknown_until_reconfirmed_after_finalized_blocks_were_
     assert run.results[0].verdict == "unknown"
 
 
-def test_unchanged_with_a_maximum_share_is_unknown_if_sampling_stopped_early():
+def test_unchanged_predicate_with_a_maximum_share_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: {"term": 7}) if e["event"] != "sample" or e["t"] < 8]
     assert (
         verdict(events, expect("always", {"unchanged": {"fact": "term", "share": "at most 1"}})) == "unknown"
@@ -97,7 +97,7 @@ def test_cumulative_predicate_is_unknown_in_a_window_without_samples():
     assert verdict(events, expect("during", history, of="split", within="1s")) == "unknown"
 
 
-def test_unchanged_is_unknown_for_a_node_that_was_killed_while_samples_were_missed():
+def test_unchanged_predicate_is_unknown_for_a_node_that_was_killed_while_samples_were_missed():
     world = World(list(N), lambda t, node: "refused" if node == "n3" and 10 <= t <= 18 else {"term": 7})
     world.missed = lambda t: 9.5 <= t < 11.5
     events = Journal(world, until=30).kill(10, 18, ["n3"]).events()
@@ -112,7 +112,7 @@ def test_recovery_is_unknown_if_its_deadline_falls_between_two_distant_samples()
     assert verdict(events, expect("after", "ok", of="split", within="2s", hold="1s")) == "unknown"
 
 
-def test_gap_in_the_hold_period_does_not_extend_the_window_to_a_later_failure():
+def test_recovery_with_a_gap_in_its_hold_period_is_unknown_despite_a_failure_after_the_window():
     events = split(lambda t, node: "too large" if 21 <= t < 26 else {"ok": t < 26})
     found = judge(scenario(expect("after", "ok", of="split", within="2s", hold="1s")), events).expectations[0]
     assert {found.verdict, *(node.verdict for node in found.nodes.values())} == {"unknown"}
@@ -134,7 +134,7 @@ def test_a_fork_in_alternating_slots_has_an_uncertain_depth(forked, bound, expec
     assert simulated(script, Visibility(Queries("chain", "recent")), shallow) == [expected]
 
 
-def test_no_conflict_is_unknown_if_the_halves_report_no_common_height():
+def test_no_conflict_predicate_is_unknown_if_the_halves_report_no_common_height():
     def facts(t, node):
         height = int(t) if t < 10 else int(t) // 2 * 2 + (node in N[2:])
         return {"finalized": [height, f"block{height}"]}
@@ -142,7 +142,7 @@ def test_no_conflict_is_unknown_if_the_halves_report_no_common_height():
     assert verdict(split(facts), expect("always", {"no_conflict": "finalized"})) == "unknown"
 
 
-def test_progress_is_violated_after_an_extended_hold_even_if_another_condition_is_unknown():
+def test_halt_in_an_extended_hold_period_violates_progress_despite_an_unknown_sibling_condition():
     def facts(t, node):
         return {"height": int(min(t, 10)) + (t >= 21)}
 
@@ -152,7 +152,7 @@ def test_progress_is_violated_after_an_extended_hold_even_if_another_condition_i
 
 
 @pytest.mark.parametrize(("switching", "expected"), [(N, "held"), (["n2"], "violated")])
-def test_agree_holds_if_a_lagging_node_takes_part_in_a_reorg_of_all_nodes(switching, expected):
+def test_agree_predicate_holds_if_a_lagging_node_takes_part_in_a_reorg_of_all_nodes(switching, expected):
     def facts(t, node):
         height = int(2 * t) - (node == "n2")
         return {"head": [height, f"{'new' if t >= 15 and node in switching else 'old'}{height}"]}
@@ -166,7 +166,7 @@ def test_falling_height_does_not_count_as_progress_after_a_fault():
     assert verdict(events, expect("after", slow, of="split", within="6s")) == "violated"
 
 
-def test_outage_of_a_node_does_not_make_its_stale_slowly_polled_fact_current():
+def test_expectation_is_unknown_if_its_fact_is_stale_and_the_node_had_a_brief_outage():
     defect = Episode("wrong_root", ("n1",), 6, 23)
     script = Script("facts", tuple(N), 4, 32, Episode("partition", ("n3",), 6, 22), (defect,))
     view = Visibility(Queries("facts", poll_ticks=30), (Episode("garbage", ("n1",), 7, 9),))
@@ -188,7 +188,7 @@ def test_log_truncation_at_the_end_of_a_recovery_window_makes_the_result_unknown
     assert simulated(script, Visibility(Queries("log"), (truncation,)), quiet) == ["unknown"]
 
 
-def test_never_back_does_not_hold_if_nodes_with_conflicting_blocks_join_one_chain():
+def test_never_back_predicate_is_unknown_if_a_node_returns_from_a_conflicting_chain():
     def facts(t, node):
         height = int(2 * t)
         return {"finalized": [height, f"{'own' if node == 'n3' and 15 <= t < 16 else 'main'}{height}"]}
@@ -196,7 +196,7 @@ def test_never_back_does_not_hold_if_nodes_with_conflicting_blocks_join_one_chai
     assert verdict(split(facts), expect("always", {"never_back": "finalized"})) == "unknown"
 
 
-def test_results_of_one_condition_in_a_list_do_not_fill_the_gaps_of_another():
+def test_condition_list_is_unknown_if_one_condition_has_a_gap_while_the_other_has_results():
     first, *later = (Episode("partition", ("n3",), start, start + 3) for start in (9, 17, 25))
     slow, chain = Episode("slow", tuple(N), 10, 14), {"block_ticks": 1, "burst": 3, "empty_every": 7}
     script = Script("chain", tuple(N), 7, 40, first, (slow,), catch_up=2, later=tuple(later), **chain)
@@ -205,7 +205,7 @@ def test_results_of_one_condition_in_a_list_do_not_fill_the_gaps_of_another():
     assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]
 
 
-def test_pending_condition_in_a_list_does_not_hide_the_first_gap_of_another():
+def test_adding_a_pending_condition_does_not_change_the_result_of_a_condition_with_a_gap():
     script = Script("chain", tuple(N), 12, 32, Episode("kill", ("n3",), 14, 20), startup=1, catch_up=2)
     view = Visibility(Queries("chain", "tip"), (Episode("too large", ("n2",), 20, 33),))
     rises, most = (
@@ -216,7 +216,7 @@ def test_pending_condition_in_a_list_does_not_hide_the_first_gap_of_another():
     assert simulated(script, view, both) == simulated(script, view, alone)
 
 
-def test_included_is_unknown_if_a_node_without_a_final_read_back_had_the_write_in_time():
+def test_inclusion_is_unknown_if_a_node_had_the_write_in_time_but_missed_the_final_read_back():
     world = HiddenWorld(Script("ledger", ("n1", "n2", "n3"), 4, 24, Episode("partition", ("n3",), 6, 16), ()))
     outages = Episode("timeout", ("n1",), 12, 26), Episode("status 503", ("n2",), 22, 36)
     view = Visibility(Queries("ledger", lookup="blocks"), outages)

@@ -58,12 +58,12 @@ def test_halt_is_a_violation_unless_it_occurs_during_or_just_after_a_host_stall(
     assert bool(found.causes) is (verdict == "violated")
 
 
-def test_moderate_cpu_contention_does_not_excuse_an_always_violation():
+def test_moderate_cpu_contention_does_not_excuse_a_violated_invariant():
     run = starve(journal(halt(20, 26)), 5, 60, share=0.6, cause="cpu")
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
 
-def test_a_healthy_network_holds_on_a_starved_host():
+def test_progress_expectations_hold_for_a_healthy_network_on_a_starved_host():
     run = starve(journal().split(10, 20, SIDES), 5, 60)
     assert result(run, expect("always", PROGRESS)).verdict == "held"
     assert result(run, expect("after", PROGRESS, of="split", within="5s")).verdict == "held"
@@ -75,7 +75,7 @@ def test_missed_samples_or_a_monitor_outage_count_as_a_host_stall_in_an_old_jour
     assert [result(run, expect("always", PROGRESS)).verdict for run in (unsampled, blind)] == ["unknown"] * 2
 
 
-def test_a_host_stall_excuses_a_block_gap_that_exceeds_its_limit_only_after_the_stall():
+def test_host_stall_excuses_a_block_gap_even_if_the_limit_is_exceeded_after_the_stall_ends():
     slow = {"progress": {"fact": "height", "interval": "10s"}}
 
     def facts(t, node):
@@ -100,7 +100,7 @@ def test_permanent_failure_is_a_violation_even_if_the_deadline_falls_just_after_
     assert result(run, expect("after", "synced", of="split", within="8s", hold="1s")).verdict == "violated"
 
 
-def test_observation_gap_during_a_host_stall_gets_the_remedy_for_the_stall():
+def test_remedy_addresses_the_host_stall_if_an_observation_gap_coincides_with_the_stall():
     run = starve(journal(lambda t, node: "timeout" if 20 < t < 26 else chain(t)), 20, 26)
     found = result(run, expect("always", "synced"))
     assert (found.verdict, found.remedy.startswith(REMEDY)) == ("unknown", True)
@@ -124,7 +124,7 @@ def test_time_lost_to_a_host_stall_postpones_the_opening_of_a_during_window():
 
 
 @pytest.mark.parametrize("phase", [{"phase": "always"}, {"phase": "after", "of": "split", "within": "15s"}])
-def test_safety_violation_stands_even_if_a_stall_explains_another_condition_in_the_list(phase):
+def test_safety_violation_stands_even_if_a_host_stall_excuses_a_sibling_condition(phase):
     def facts(t, node):
         return {**chain(t, "x" if node == "n3" else "b", since=22), "synced": not 20 <= t < 26}
 
@@ -172,12 +172,12 @@ def test_host_stall_excuses_a_missed_progress_gain_only_in_proportion_to_its_len
 
 
 @pytest.mark.parametrize(("stall", "verdict"), [((10, 20), "unknown"), ((17, 20), "held")])
-def test_stalled_is_unknown_if_the_halt_was_observed_only_during_a_host_stall(stall, verdict):
+def test_stalled_predicate_is_unknown_if_the_halt_was_observed_only_during_a_host_stall(stall, verdict):
     run = starve(journal(halt(10, 20)).split(10, 20, SIDES), *stall)
     assert result(run, expect("during", STALLED, of="split")).verdict == verdict
 
 
-def test_not_up_is_unknown_if_the_outage_was_observed_only_during_a_host_stall():
+def test_negated_up_predicate_is_unknown_if_the_outage_was_seen_only_during_a_host_stall():
     run = journal(lambda t, node: "timeout" if node == "n3" and 10 < t < 20 else chain(t)).split(
         10, 20, SIDES
     )
@@ -186,7 +186,7 @@ def test_not_up_is_unknown_if_the_outage_was_observed_only_during_a_host_stall()
     assert result(starve(run, 10, 20), silent).verdict == "unknown"
 
 
-def test_host_stall_does_not_excuse_progress_that_violates_stalled():
+def test_stalled_predicate_is_violated_by_progress_even_during_a_host_stall():
     run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
     assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
 
@@ -198,13 +198,13 @@ def test_io_pressure_from_an_injected_resource_limit_does_not_excuse_a_halt():
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
 
-def test_live_failure_is_unknown_until_a_host_stall_would_have_been_reported():
+def test_live_result_stays_unknown_after_a_failure_while_a_host_stall_report_may_still_arrive():
     fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
     verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
     assert verdicts == ["unknown", "violated"]
 
 
-def test_healthy_etcd_that_was_starved_during_its_recovery_is_not_violated():
+def test_run_is_inconclusive_if_healthy_etcd_is_starved_of_cpu_during_recovery():
     """The recording is scenarios/etcd/f.yaml, limited to 2% of a core for 16 s from the heal."""
     with gzip.open(RECORDINGS / "etcd-f-starved.jsonl.gz", "rt") as file:
         events = [json.loads(line) for line in file]

@@ -63,7 +63,7 @@ def test_single_long_block_gap_is_not_learned_as_the_block_interval():
     assert always(journal(times, 40, zero=17.0)).verdict == "violated"
 
 
-def test_a_preset_declares_random_intervals_and_a_condition_overrides_it():
+def test_progress_condition_can_override_the_random_block_intervals_declared_by_a_preset():
     events = journal([t for t in range(1, 40) if not 20 < t < 27], 40).events()
     for fields, expected in (({}, "held"), ({"random": False}, "violated")):
         plain = scenario(expect("always", {"progress": {"fact": "height", "interval": "1s", **fields}}))

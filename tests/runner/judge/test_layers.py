@@ -48,7 +48,7 @@ def stuck(nodes, at=START):
 
 
 @pytest.mark.parametrize("participants", [True, False])
-def test_a_healthy_network_with_two_layers_holds(participants):
+def test_all_expectations_hold_on_a_healthy_network_with_two_layers(participants):
     expect = [*({**AFTER, "that": that} for that in HEALTHY), *({"always": that} for that in SAFE)]
     verdict = Devnet(participants=participants).judged(
         *({**e, "name": f"e{i}"} for i, e in enumerate(expect))
@@ -102,7 +102,7 @@ def test_where_selector_computes_lag_within_each_layer():
 
 @pytest.mark.parametrize("layer", [EL, CL])
 @pytest.mark.parametrize("that", ["connected", {"connected": {"graph": "peers"}}, "components == 1"])
-def test_a_split_layer_is_not_connected_through_the_other_layer(layer, that):
+def test_split_in_one_layer_violates_connectivity_even_if_the_other_layer_is_connected(layer, that):
     def peers(node, t):
         own = EL if node in EL else CL
         return own if own is not layer or t < START else own[:2] if node in own[:2] else own[2:]
@@ -110,7 +110,7 @@ def test_a_split_layer_is_not_connected_through_the_other_layer(layer, that):
     assert Devnet(peers=peers).result(**AFTER, that=that) == "violated"
 
 
-def test_connected_requires_a_link_between_layers_even_without_participants():
+def test_connected_predicate_requires_a_link_between_layers_even_without_participants():
     assert Devnet(participants=False, inner_links=()).result(**AFTER, that="connected") == "violated"
 
 
@@ -137,7 +137,7 @@ def test_a_rewritten_finalized_block_is_found_in_each_layer(node, that):
     assert devnet.result(always=that) == "violated"
 
 
-def test_no_conflict_detects_finalized_forks_whose_blocks_are_in_different_slots():
+def test_no_conflict_predicate_detects_finalized_forks_whose_blocks_are_in_different_slots():
     def filled(node, t, slot):
         return slot < slot_at(START) or (slot % 2 == 0) == (node[-1] in "12")
 
@@ -164,7 +164,9 @@ def test_finality_rollback_violates_never_back_and_prefix_intact(that):
 
 @pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
 @pytest.mark.parametrize(("stored", "result"), [(False, "held"), (True, "violated")])
-def test_killed_node_may_roll_back_only_finality_that_no_block_has_recorded(that, stored, result):
+def test_finality_rollback_after_a_kill_is_excused_only_if_no_block_recorded_that_finality(
+    that, stored, result
+):
     tick = 2 * 8.0
     devnet = Devnet(
         fault=lambda journal: journal.kill(START, END, ["cl1"], "fault"),
@@ -176,7 +178,7 @@ def test_killed_node_may_roll_back_only_finality_that_no_block_has_recorded(that
 
 
 @pytest.mark.parametrize(("halts", "result"), [(False, "held"), (True, "violated")])
-def test_fresh_final_matches_an_epoch_checkpoint_to_a_block_by_its_hash(halts, result):
+def test_fresh_final_predicate_matches_an_epoch_checkpoint_to_a_block_by_hash(halts, result):
     checkpoint = {
         "http": "/eth/v1/beacon/states/head/finality_checkpoints",
         "ports": {"http": 5052},
@@ -291,7 +293,7 @@ def test_the_final_audit_reads_each_layer_at_its_own_tip():
 
 
 @pytest.mark.parametrize("that", ["synced", "slashed == 0"])
-def test_check_does_not_warn_if_another_client_of_the_participant_reports_the_fact(that):
+def test_check_does_not_warn_about_a_fact_that_any_client_of_a_participant_reports(that):
     devnet = Devnet(until=6.0)
     devnet.judged({"always": that})
     assert list(unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))) == []

@@ -88,7 +88,7 @@ def test_log_and_crash_verdicts_account_for_event_times_and_observation_gaps(tha
 
 
 @pytest.mark.parametrize("exits", [[], [crashed(12)]], ids=["quiet", "exit"])
-def test_no_crash_is_unknown_if_the_nodes_container_in_its_pod_is_ambiguous(exits):
+def test_no_crash_predicate_is_unknown_if_the_node_container_cannot_be_identified(exits):
     ambiguous = {"event": "ambiguous", "t": 0, "node": "n1", "containers": ["a", "b"]}
     result = during_split("no_crash", ambiguous, *exits, watched())
     assert result.verdict == "unknown"

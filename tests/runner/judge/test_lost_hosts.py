@@ -52,14 +52,14 @@ def judged(facts, *expectations, lose=True, **how):
     return judge(scenario(*expectations), journal.events())
 
 
-def test_stall_after_a_host_is_lost_is_inconclusive():
+def test_run_is_inconclusive_if_the_chain_halts_after_a_host_is_lost():
     verdict = judged(after_it(halted_chain), PROGRESS)
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
     assert verdict.reasons[0] == f"host west was unreachable from 7.0 s on: {WHY}"
     assert "host west" in verdict.expectations[0].reason
 
 
-def test_stall_without_a_lost_host_is_violated():
+def test_run_is_violated_if_the_chain_halts_and_no_host_is_lost():
     assert judged(after_it(halted_chain, halted_chain), PROGRESS, lose=False).verdict == "violated"
 
 
@@ -112,7 +112,7 @@ def test_fault_on_lost_nodes_is_verified_only_if_it_preceded_the_loss(lost, effe
     assert fault.reason == f"{N[2]}, {N[3]} were unreachable"
 
 
-def test_unknown_heal_names_the_lost_nodes_even_if_they_are_not_targets():
+def test_reason_for_an_unknown_heal_names_lost_nodes_even_if_they_are_not_targets():
     journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0).kill(10.0, 25.0, [N[0]])
     (fault,) = judge(scenario(SAFE), journal.lose().events()).faults
     assert (fault.effective, fault.healed) == (True, None)

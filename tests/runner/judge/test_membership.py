@@ -59,7 +59,7 @@ def test_an_outage_is_a_violation_only_if_every_possible_membership_has_a_quorum
     assert available_without_n4(*changes) == verdict
 
 
-def test_available_holds_without_an_outage_even_if_a_membership_change_is_unconfirmed():
+def test_available_predicate_holds_without_an_outage_even_if_a_membership_change_is_unconfirmed():
     assert available_without_n4(("n1", 0, 12, None), is_down=False) == "held"
 
 

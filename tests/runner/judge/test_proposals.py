@@ -36,23 +36,23 @@ def test_proposal_and_layer_checks_hold_on_a_healthy_network(participants):
 @pytest.mark.parametrize(
     ("at_most", "result"), [(3, "held"), (2, "violated"), ("38%", "held"), ("37%", "violated")]
 )
-def test_missed_slots_holds_at_its_count_or_percentage_limit_and_is_violated_above_it(at_most, result):
+def test_missed_slots_predicate_is_violated_only_above_its_count_or_percentage_limit(at_most, result):
     empty = {slot_at(30), slot_at(32), slot_at(44), slot_at(62)}
     assert Devnet(filled=lambda node, t, slot: slot not in empty).result(always=missed(at_most)) == result
 
 
-def test_missed_slots_counts_the_slots_after_a_halt():
+def test_slots_after_a_halt_count_as_missed():
     devnet = Devnet(head_at=halted([*EL, *CL], 60.0), final_at=halted([*EL, *CL], 60.0))
     assert devnet.result(always=missed("50%")) == "violated"
 
 
-def test_missed_slots_counts_a_block_that_was_reorganized_away():
+def test_slot_counts_as_missed_if_a_reorg_removes_its_block():
     devnet = Devnet(filled=lambda node, t, slot: slot != slot_at(50) or t < 52)
     assert devnet.result(always=missed(0)) == "violated"
 
 
 @pytest.mark.parametrize(("until", "result"), [(END, "held"), (1000.0, "violated")])
-def test_missed_slots_after_a_fault_ignores_the_slots_before_its_end(until, result):
+def test_slots_missed_before_a_fault_ends_do_not_count_against_recovery(until, result):
     assert Devnet(filled=without(2, until=until)).result(**AFTER, that=missed(0)) == result
 
 
@@ -62,30 +62,30 @@ def test_unobserved_slots_are_neither_filled_nor_missed():
     assert devnet.result(always=missed(1)) == "held"
 
 
-def test_missed_slots_is_unknown_in_a_window_shorter_than_its_period():
+def test_missed_slots_predicate_is_unknown_if_its_period_is_longer_than_the_window():
     assert Devnet().result(during="fault", that=missed(0, "3 epochs")) == "unknown"
 
 
 @pytest.mark.parametrize("participant", [1, 4])
-def test_proposed_is_violated_if_a_participant_stops_proposing(participant):
+def test_proposed_predicate_is_violated_if_a_participant_stops_proposing(participant):
     devnet = Devnet(filled=without(participant))
     assert devnet.result(**AFTER, that="proposed") == "violated"
     assert devnet.result(**AFTER, that={"proposed": {"of": f"el{participant}"}}) == "violated"
     assert devnet.result(**AFTER, that={"proposed": {"participant": 2}}) == "held"
 
 
-def test_proposed_ignores_a_block_that_is_only_on_the_proposers_own_fork():
+def test_proposed_predicate_ignores_a_block_that_is_only_on_the_proposers_own_fork():
     others = without(3)
     devnet = Devnet(filled=lambda node, t, slot: node[-1] == "3" or others(node, t, slot))
     assert devnet.result(**AFTER, that="proposed") == "violated"
 
 
-def test_proposed_is_unknown_if_a_participant_had_no_proposal_slot():
+def test_proposed_predicate_is_unknown_if_a_participant_had_no_proposal_slot():
     assert Devnet(until=50.0).result(after="fault", within="2s", hold="1s", that="proposed") == "unknown"
 
 
 @pytest.mark.parametrize("validators", [[2, 2, 2, 2], [8, 8]])
-def test_proposed_is_unknown_if_the_declared_validator_counts_are_wrong(validators):
+def test_proposed_predicate_is_unknown_if_the_declared_validator_counts_are_wrong(validators):
     assert Devnet().result(**AFTER, that={"proposed": {"validators": validators}}) == "unknown"
 
 
@@ -107,7 +107,7 @@ def test_layers_disagree_if_execution_and_consensus_clients_follow_different_cha
 
 
 @pytest.mark.parametrize(("lag", "result"), [(1, "held"), (0, "violated")])
-def test_layers_agree_lets_the_execution_client_lag_by_the_configured_amount(lag, result):
+def test_layers_agree_predicate_lets_the_execution_client_lag_by_the_configured_amount(lag, result):
     devnet = Devnet(head_at=lambda node, t: t - 2 * (node in EL))
     assert devnet.result(**AFTER, that={"layers_agree": {"lag": lag}}) == result
 
@@ -127,12 +127,12 @@ def test_share_of_the_layers_agree_predicate_counts_participants(share, result):
     assert devnet.result(**AFTER, that={"layers_agree": {"share": share}}) == result
 
 
-def test_a_missed_slot_is_a_relapse_however_short_the_period():
+def test_missed_slot_violates_recovery_even_if_the_counting_period_is_one_slot():
     devnet = Devnet(filled=lambda node, t, slot: slot < slot_at(54) or slot % 3 != 1)
     assert devnet.result(after="fault", within="20s", that=missed(0, "1 slot")) == "violated"
 
 
-def test_layers_agree_is_unknown_without_participants():
+def test_layers_agree_predicate_is_unknown_without_participants():
     assert Devnet(participants=False).result(**AFTER, that="layers_agree") == "unknown"
 
 

@@ -42,7 +42,7 @@ def verified(monkeypatch):
     monkeypatch.setattr("runner.judge.judge._only_with_evidence", lambda found, *_: found)
 
 
-def test_a_relapse_that_ends_after_the_deadline_is_violated():
+def test_recovery_is_violated_if_a_relapse_ends_after_the_deadline():
     found = after(journal(unsynced((7.5, 11.5))), "synced")
     assert found.verdict == "violated"
     assert found.late_recovery_s == pytest.approx(11.5, abs=0.1)
@@ -60,7 +60,7 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
-def test_relapse_of_one_condition_before_all_conditions_are_met_adds_no_caveat():
+def test_recovery_has_no_caveat_if_one_condition_relapses_before_all_are_met():
     def facts(t, node):
         return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
 
@@ -78,7 +78,7 @@ def test_failure_at_the_end_of_the_window_is_a_violation_only_if_it_persists_aft
     assert after(journal(unsynced((14.5, end))), "synced").verdict == verdict
 
 
-def test_a_gap_that_could_hide_a_relapse_past_the_deadline_is_unknown():
+def test_recovery_is_unknown_if_a_gap_could_hide_a_relapse_past_the_deadline():
     events = journal(unsynced())
     events.world.missed = lambda t: 8 <= t - HEAL < 12
     assert after(events, "synced").verdict == "unknown"
@@ -86,7 +86,7 @@ def test_a_gap_that_could_hide_a_relapse_past_the_deadline_is_unknown():
     assert after(events, "synced").verdict == "held"
 
 
-def test_a_gap_in_the_hold_postpones_all_recovery_times_with_a_caveat():
+def test_gap_in_the_hold_period_postpones_all_recovery_times_and_adds_a_caveat():
     events = journal(unsynced())
     events.world.missed = lambda t: 2 <= t - HEAL < 5
     found = after(events, "synced")
@@ -106,7 +106,7 @@ def test_a_fault_that_begins_in_the_window_excuses_a_relapse_with_a_caveat():
     assert (found.verdict, len(found.caveats)) == ("held", 1)
 
 
-def test_a_relapse_that_an_earlier_flapping_fault_can_explain_is_unknown():
+def test_recovery_is_unknown_if_an_earlier_flapping_fault_can_explain_a_relapse():
     flaps = [[12.0, 14.0, None], [HEAL + 8, HEAL + 12, None]]
     events = background(journal(unsynced((8.2, 12.5))), start=12.0, end=HEAL + 12, spans=flaps)
     found = after(events, "synced")
@@ -114,7 +114,7 @@ def test_a_relapse_that_an_earlier_flapping_fault_can_explain_is_unknown():
 
 
 @pytest.mark.parametrize("start", [6.0, HEAL + 6])
-def test_no_fault_excuses_a_finality_conflict(start, monkeypatch):
+def test_finality_conflict_is_a_violation_even_during_a_tolerated_background_fault(start, monkeypatch):
     verified(monkeypatch)
     events = journal(lambda t, node: chain(t, "x" if node == "n2" else "b", since=27))
     found = after(background(events, start=start), {"no_conflict": "finalized"}, despite=("wan",))
@@ -126,7 +126,7 @@ def test_no_fault_excuses_a_finality_conflict(start, monkeypatch):
     [(15, "synced", "unknown"), (7, "synced", "held"), (15, {"up": {"but": ["n3"]}}, "held")],
     ids=["stopped during the fault", "stopped before the fault", "not a target"],
 )
-def test_recovery_is_unknown_for_a_node_that_another_fault_keeps_stopped(start, condition, verdict):
+def test_recovery_is_unknown_if_an_overlapping_kill_keeps_a_node_down(start, condition, verdict):
     events = journal(lambda t, node: "refused" if node == "n3" and start <= t < 45 else chain(t))
     events.kill(start, 45, ["n3"])
     down = next(event["state"] for event in events.extra if event.get("asked") == start)

@@ -14,7 +14,7 @@ N = names(4)
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_node_results_keep_the_first_and_last_time_of_each_period_of_equal_results(seed):
+def test_consecutive_equal_results_of_a_node_are_merged_into_one_period(seed):
     rng = random.Random(seed)
     t, answer, all_of_them, marks = 0.0, Answer.HELD, [], NodeResults()
     for _ in range(rng.randrange(1, 40)):
@@ -47,7 +47,7 @@ def test_cumulative_predicate_reports_the_time_of_its_first_violation(expectatio
     assert (found.verdict, found.reason[: len(message)]) == ("violated", message)
 
 
-def test_conflict_reason_also_names_the_first_detected_height_if_a_lower_one_is_found_later():
+def test_conflict_reason_names_both_the_lowest_and_the_first_detected_height():
     def facts(t, node):
         height = 20 if t < 12 else 10
         return {"finalized": [height, f"{'x' if node == 'n2' and t >= 8 else 'b'}{height}"]}

@@ -73,7 +73,7 @@ def test_predicate_without_complete_coverage_cannot_hold(evidence, verdict):
 
 
 @pytest.mark.parametrize("that", ["synced", {"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_unresponsive_period_is_unknown_unless_the_resolution_or_missing_option_covers_it(that):
+def test_result_is_unknown_if_a_node_is_silent_beyond_the_resolution_and_the_missing_allowance(that):
     assert result(silent(12, 13.5), expect("always", that)).verdict == "held"
     assert result(silent(12, 18), expect("always", that)).verdict == "unknown"
     assert result(silent(12, 18), expect("always", that, missing=0.1)).verdict == "unknown"
@@ -82,7 +82,7 @@ def test_unresponsive_period_is_unknown_unless_the_resolution_or_missing_option_
 
 
 @pytest.mark.parametrize(("why", "verdict"), [("timeout", "violated"), ("too large", "unknown")])
-def test_unresponsive_node_violates_up_and_deadlines_unless_seatrial_caused_the_failure(why, verdict):
+def test_unresponsive_node_is_a_violation_unless_seatrial_caused_the_query_to_fail(why, verdict):
     assert result(silent(12, 18, why), expect("always", "up")).verdict == verdict
     assert result(silent(20, 34, why), after("synced", hold="1s")).verdict == verdict
 
@@ -100,7 +100,7 @@ def test_leader_count_uses_only_what_each_node_reports_about_itself(own, verdict
 
 
 @pytest.mark.parametrize("window", [lambda *that: expect("always", *that), after])
-def test_condition_that_examined_no_node_makes_its_list_unknown(window):
+def test_condition_list_is_unknown_if_one_condition_examined_no_node(window):
     empty = {"agree": {"fact": "head", "where": "height < 0"}}
     assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
 
@@ -123,7 +123,7 @@ def test_where_selector_limits_a_cumulative_predicate_to_the_matching_nodes():
         ({1: True, 21: False}, "unknown"),
     ],
 )
-def test_only_polls_inside_the_window_count(polls, verdict):
+def test_recovery_is_judged_only_on_polls_inside_its_window(polls, verdict):
     events = split(lambda t, n: {"ok": polls.get(max([0, *(at for at in polls if at <= t)]))}).events()
     for event in events:
         if event["event"] == "sample" and event["t"] in polls:
@@ -132,7 +132,7 @@ def test_only_polls_inside_the_window_count(polls, verdict):
     assert result(events, after("ok")).verdict == verdict
 
 
-def test_a_lasting_relapse_violates_recovery_unless_another_fault_has_begun():
+def test_lasting_relapse_violates_recovery_unless_a_later_fault_has_begun():
     def lost(start, end):
         return split(lambda t, n: {"ok": not start <= t < end})
 
@@ -207,7 +207,7 @@ def test_height_is_derived_from_the_head_fact():
     assert result(split(lambda t, n: {"head": chain(t)["head"]}), after(PROGRESS)).verdict == "held"
 
 
-def test_degree_recovers_can_use_the_reachability_graph():
+def test_degree_recovers_predicate_can_use_the_reachability_graph():
     journal = split(lambda t, n: chain(t))
     journal.world.reach = lambda t: {
         "blocks": [N[:2], N[2:]],
@@ -221,13 +221,13 @@ def test_degree_recovers_can_use_the_reachability_graph():
 @pytest.mark.parametrize(
     ("start", "end", "verdict"), [(10, 14, "held"), (10, 17, "violated"), (38, 99, "unknown")]
 )
-def test_tolerate_applies_to_each_failure_period_separately(start, end, verdict):
+def test_tolerated_duration_applies_to_each_failure_period_separately(start, end, verdict):
     journal = split(lambda t, n: {"leader": n == "n1" and not (start <= t < end or 25 <= t < 29)})
     assert result(journal, leaders("always", "exactly 1", tolerate=parse_duration("5s"))).verdict == verdict
 
 
 @pytest.mark.parametrize(("first", "second"), [(2, 3), ("a", "b"), (True, False), ([1, "a"], [1, "b"])])
-def test_unchanged_is_violated_by_a_change_that_is_later_undone(first, second):
+def test_unchanged_predicate_is_violated_by_a_change_that_is_later_undone(first, second):
     expectation = expect("always", {"unchanged": "term"})
     assert result(split(lambda t, n: {"term": first}), expectation).verdict == "held"
     assert (
@@ -235,7 +235,7 @@ def test_unchanged_is_violated_by_a_change_that_is_later_undone(first, second):
     )
 
 
-def test_stalled_holds_for_a_fact_that_never_rises():
+def test_stalled_predicate_holds_for_a_fact_that_never_rises():
     assert result(split(lambda t, n: {"term": 2}), expect("always", {"stalled": "term"})).verdict == "held"
 
 
@@ -279,7 +279,7 @@ def test_an_unknown_recovery_is_not_reported_as_a_failure():
     assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
 
 
-def test_a_short_gap_does_not_excuse_a_target_that_was_never_checked():
+def test_result_is_unknown_if_a_target_was_never_checked_however_short_the_gap():
     journal = split(lambda t, n: {} if n == "n3" else {"ok": True}).kill(11.7, 25, ["n3"])
     found = result(journal, expect("during", "ok", of="split", within="0s"))
     assert (found.verdict, found.reason) == ("unknown", "no result in this window for n3")
@@ -314,14 +314,14 @@ def test_negated_stalled_is_violated_by_a_halt_after_early_progress():
     assert result(split(lambda t, n: chain(t)), expectation).verdict == "held"
 
 
-def test_an_empty_selection_does_not_hide_the_loss_of_the_leader():
+def test_expectation_that_selects_the_leader_does_not_hold_after_the_leader_is_lost():
     journal = split(lambda t, n: {"leader": n == "n1" and t < 26})
     assert result(journal, after({"up": {"where": "leader", "share": "exactly 1"}})).verdict == "violated"
     assert result(journal, after({"up": {"where": "leader"}})).verdict == "unknown"
     assert result(journal, expect("always", {"up": {"where": "leader"}})).verdict == "unknown"
 
 
-def test_unchanged_uses_the_last_value_reported_before_the_window_as_its_baseline():
+def test_unchanged_predicate_uses_the_last_value_reported_before_the_window_as_its_baseline():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 21 else {"id": "b" if n == "n1" and t > 10 else "a"}
 

@@ -53,7 +53,7 @@ def result(journal, condition, phase="always", **options):
 
 
 @pytest.mark.parametrize("condition", ["up", NO_CONFLICT, AGREE, "clean"])
-def test_a_slow_start_within_the_limit_holds_with_a_caveat(condition):
+def test_expectation_holds_with_a_caveat_if_a_node_starts_slowly_but_within_the_limit(condition):
     found = result(restart(), condition)
     assert found.verdict == "held"
     assert any("n1 for up to 56 s" in caveat for caveat in found.caveats)
@@ -137,7 +137,7 @@ def test_a_second_fault_does_not_hide_a_node_that_never_came_back():
 
 
 @pytest.mark.parametrize(("back", "verdict"), [(69.0, "held"), (NEVER, "unknown")])
-def test_a_window_inside_the_startup_grace_holds_only_if_the_node_later_becomes_ready(back, verdict):
+def test_expectation_inside_the_startup_grace_holds_only_if_the_node_later_becomes_ready(back, verdict):
     journal = restart(responds=back, ready=back).split(30, 40, [["n1", "n2"], ["n3", "n4"]])
     assert result(journal, "up", "during", of="split").verdict == verdict
 

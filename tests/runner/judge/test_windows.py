@@ -65,7 +65,7 @@ def test_recovery_from_a_partition_is_held_and_reports_the_recovery_time():
     assert fault.intervals[0].healed_s == pytest.approx(15.06)
 
 
-def test_missed_reconnection_deadline_is_violated_and_names_the_nodes():
+def test_recovery_is_violated_and_the_reason_names_the_nodes_that_did_not_reconnect_in_time():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert (verdict.verdict, verdict.exit_code) == ("violated", 1)
@@ -81,7 +81,7 @@ def test_hold_period_must_start_by_the_within_deadline(back, answer):
     assert by["after split"].verdict == answer
 
 
-def test_every_sample_of_the_hold_interval_must_hold():
+def test_recovery_is_violated_if_failing_samples_interrupt_every_hold_period():
     world = split_world(10, 20, back=0.5)
     steady = world.edges
     world.edges = lambda t: [] if 20 < t < 40 and int(t * 2) % 4 == 0 else steady(t)
@@ -100,7 +100,7 @@ def test_recovery_time_is_the_start_of_the_first_complete_hold_period():
     assert by["after split"].recovery_s == pytest.approx(4.0, abs=0.1)
 
 
-def test_a_network_that_hangs_after_the_heal_is_violated_not_inconclusive():
+def test_run_is_violated_rather_than_inconclusive_if_the_network_hangs_after_the_heal():
     world = split_world(10, 20, facts=lambda t, n: chain(t) if t < 20 else "timeout")
     journal = Journal(world, until=40).split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", {"agree": "head"}, of="split", within="5s", hold="3s"))
@@ -147,7 +147,7 @@ def test_missing_samples_are_tolerated_up_to_the_configured_fraction():
     assert by["lenient"].verdict == "held"
 
 
-def test_during_window_spans_from_the_fault_taking_effect_to_the_heal_start():
+def test_fault_window_opens_when_the_fault_takes_effect_and_closes_when_the_heal_starts():
     # Two components are seen only between the observed begin and the commanded end: more is violated.
     journal = Journal(split_world(10.0, 20.0), until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("during", "components == 2", of="split"))
@@ -159,7 +159,7 @@ def test_during_window_spans_from_the_fault_taking_effect_to_the_heal_start():
     )
 
 
-def test_within_delays_the_start_of_a_during_window():
+def test_during_expectation_is_checked_only_once_its_within_period_has_passed():
     facts = lambda t, n: {**chain(min(t, 13)), "finalized": [int(min(t, 13)), "x"]}  # noqa: E731
     journal = Journal(split_world(10, 20, facts=facts), until=40).split(10, 20, SIDES)
     _, by = run(
@@ -186,7 +186,7 @@ def test_safety_violation_counts_even_if_the_fault_is_unverified():
     assert verdict.reasons[0].startswith("always: at ")
 
 
-def test_violation_is_unknown_if_its_fault_is_unverified():
+def test_failed_expectation_is_unknown_if_its_fault_is_unverified():
     world = split_world(10, 20, back=100)
     world.reach = lambda t: None
     journal = Journal(world, until=40).split(10, 20, SIDES, watched=False)
@@ -196,7 +196,7 @@ def test_violation_is_unknown_if_its_fault_is_unverified():
     assert verdict.exit_code == 3
 
 
-def test_violation_is_unknown_if_an_overlapping_fault_is_unverified():
+def test_failed_expectation_is_unknown_if_an_overlapping_fault_is_unverified():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     journal.step("nap", "pause", 22, 24, targets=["n1"], claims=("paused",))
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
@@ -274,14 +274,14 @@ def test_a_trigger_that_was_never_met_is_inconclusive_not_aborted():
     assert verdict.exit_code == 3
 
 
-def test_before_expectation_reports_a_missing_steady_state_as_its_reason():
+def test_pre_fault_expectation_is_unknown_if_the_steady_state_is_not_reached():
     world = World(list(N), edges=lambda t: [("n1", "n2")])
     _, by = run(Journal(world, until=30), expect("before", "connected", of="faults"))
     assert by["before faults"].verdict == "unknown"
     assert "no steady state" in by["before faults"].reason
 
 
-def test_after_window_of_a_kill_opens_when_the_node_restarts():
+def test_recovery_window_of_a_kill_opens_when_the_node_restarts():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 22 else chain(t)
 
@@ -293,7 +293,7 @@ def test_after_window_of_a_kill_opens_when_the_node_restarts():
     assert by["after crash"].recovery_s == pytest.approx(1.0, abs=0.1)
 
 
-def test_after_faults_window_opens_when_the_last_fault_ends():
+def test_recovery_window_for_all_faults_opens_when_the_last_fault_ends():
     journal = Journal(split_world(20, 30), until=50).kill(10, 12, ["n1"]).split(20, 30, SIDES)
     _, by = run(journal, expect("after", "connected", of="faults", within="10s"))
     assert by["after faults"].recovery_s == pytest.approx(3.0, abs=0.5)
@@ -328,13 +328,13 @@ def test_a_step_that_was_never_started_leaves_its_expectations_unknown():
     assert "'split'" in by["after split"].reason
 
 
-def test_always_window_opens_at_the_steady_state():
+def test_invariant_is_not_checked_before_the_steady_state():
     world = World(list(N), edges=lambda t: [] if t < 4 else [(a, b) for a in N for b in N if a < b])
     _, by = run(Journal(world, until=20), expect("always", "connected"))
     assert by["always"].verdict == "held"
 
 
-def test_crash_after_the_last_sample_violates_no_crash():
+def test_no_crash_predicate_is_violated_by_a_crash_after_the_last_sample():
     journal = Journal(World(list(N)), until=20.4).add(
         "exited", 20.3, node="n2", pid=3, code=-11, expected=False
     )
@@ -368,7 +368,7 @@ def test_unannounced_gap_between_samples_makes_the_expectation_unknown():
     assert verdict.expectations[0].verdict == "unknown"
 
 
-def test_log_line_counts_at_any_time_before_the_window_closes():
+def test_log_predicate_matches_a_line_logged_just_before_the_window_closes():
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     journal.add("log", 19.0, node="n1", pattern="alone", text="now alone")
     _, by = run(
@@ -413,7 +413,7 @@ def test_killed_node_is_ignored_until_it_should_have_recovered():
     assert by["always"].verdict == "violated", "ten seconds after the heal at the latest"
 
 
-def test_always_window_ignores_a_restarted_node_until_it_responds():
+def test_invariant_ignores_a_restarted_node_until_the_node_responds():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 23 else chain(t)
 
@@ -554,7 +554,7 @@ def test_sample_just_before_the_first_clock_skew_is_not_marked_as_stale():
     assert by["always"].verdict == "held", by
 
 
-def test_restarted_judging_ignores_earlier_faults_and_violations():
+def test_judge_forgets_earlier_faults_and_violations_when_judging_restarts():
     """On a long-lived network, an earlier partition is forgotten and its name can be reused."""
     world = split_world(10, 14, back=0.0)
     journal = Journal(world, until=40).split(10, 14, SIDES)
@@ -581,7 +581,7 @@ def test_run_without_expectations_is_inconclusive():
     assert judge(scenario(), journal.events()).exit_code == 0
 
 
-def test_sample_during_a_restarted_nodes_injection_lag_is_tolerated():
+def test_expectation_holds_if_a_restarted_node_briefly_escapes_the_partition():
     """The new processes escape the partition for half a second, which a sample may or may not catch."""
     world = split_world(10, 20)
     usual = world.reach

@@ -79,7 +79,7 @@ def test_rate_and_reorder_are_reported_as_unsupported_only_with_chaos_mesh():
     assert unable(Network("kubernetes", ()), condition) == []
 
 
-def test_last_failure_returns_the_most_recent_failure_message():
+def test_latest_failure_message_is_extracted_from_the_chaos_mesh_status():
     def record(*events):
         return {"events": [{"type": kind, "timestamp": at, "message": text} for kind, at, text in events]}
 

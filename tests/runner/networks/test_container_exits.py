@@ -49,7 +49,7 @@ def test_an_unreported_exit_is_a_definite_crash_only_for_an_unrequested_error_or
     assert run.crashes() == crashes
 
 
-def test_each_exit_reported_by_the_agent_matches_one_runtime_exit_even_if_reported_late():
+def test_late_exit_report_from_the_agent_accounts_for_exactly_one_container_exit():
     run = Audited(late=[EXITED])
     run.audit.check("n", ContainerExit(2))
     assert run.crashes() == []
@@ -62,7 +62,7 @@ def test_each_exit_reported_by_the_agent_matches_one_runtime_exit_even_if_report
     ("codes", "is_started_between", "crashes"),
     [((137, 1), False, [(1, False)]), ((137, 137), False, []), ((2, 2), False, []), ((137, 2), True, [])],
 )
-def test_failure_after_a_policy_restart_during_a_fault_is_a_possible_crash_unless_killed(
+def test_container_that_restarts_and_fails_during_a_fault_is_a_possible_crash_unless_killed(
     codes, is_started_between, crashes
 ):
     run = Audited()

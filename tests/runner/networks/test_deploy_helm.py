@@ -112,7 +112,7 @@ def test_helm_log_omits_release_notes_and_redacts_secrets(tmp_path):
     assert (tmp_path / "log").read_text() == "*** ***"
 
 
-def test_a_secret_that_occurs_in_an_image_name_is_redacted_except_in_that_name():
+def test_secret_is_redacted_everywhere_except_inside_an_image_name():
     errors = ToolErrors()
     errors.hide({"password": "postgres"})
     errors.hide_secrets([{"kind": "Pod", "spec": {"containers": [{"name": "db", "image": "postgres:17"}]}}])

@@ -183,7 +183,7 @@ def test_only_persistent_pod_errors_abort_a_deployment(reason, restarts, text, f
     ],
     ids=["crash loop", "crash and timeout", "image pull"],
 )
-def test_failed_rollout_has_the_cause_node_exited_only_if_a_node_crashed(status, cause):
+def test_failed_rollout_is_attributed_to_a_node_exit_only_if_a_node_crashed(status, cause):
     def wait(pending, meanwhile):
         raise NetworkError(pending())
 

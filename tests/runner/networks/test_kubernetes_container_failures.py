@@ -390,7 +390,7 @@ def test_job_results_are_derived_from_pods_without_permission_to_read_jobs():
         ("net", {"labels": {"app.kubernetes.io/name": "geth", "app": "metrics"}}, {}, None),
     ],
 )
-def test_the_node_container_is_identified_by_find_annotation_image_owner_or_label(
+def test_node_container_is_identified_by_the_find_setting_or_by_pod_metadata_and_images(
     owner, metadata, fields, expected
 ):
     item = pod(f"StatefulSet/{owner}", running(), meta=metadata)

@@ -52,7 +52,7 @@ def test_terminating_pod_is_a_node_only_if_its_name_is_stable():
     assert (left[0], left[1].wrong) == ("v-1", "being deleted")
 
 
-def test_new_pod_replaces_a_lost_node_preferring_one_on_the_same_host():
+def test_new_pod_preferably_replaces_a_lost_node_on_the_same_host():
     nodes = nodes_of([pod(f"web-abc-{h}", ("ReplicaSet", "web-abc"), host=h) for h in ("h1", "h2", "h3")])
     new = pod("web-abc-new", ("ReplicaSet", "web-abc"), host="h2")
     assert node_for(new, nodes, ["web-1", "web-2"]) == "web-2"

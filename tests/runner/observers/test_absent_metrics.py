@@ -65,7 +65,7 @@ REJECTS = '# TYPE p2p_rejects_total counter\np2p_rejects_total{kind="block",code
         'p2p_rejects_total{type="block",code="40001"}',
     ],
 )
-def test_absent_is_unknown_if_its_selector_is_a_misspelling_of_an_existing_series(selector):
+def test_metric_absence_is_unknown_if_the_selector_misspells_an_existing_series(selector):
     assert fact(f"absent({selector})", OTHERS + REJECTS) is None
     assert fact(f"absent({selector})", OTHERS) is True
 
@@ -103,7 +103,9 @@ def test_distinct_or_declared_series_is_not_treated_as_a_misspelling(selector, l
         ("p2p_ejects_total", "up", None),
     ],
 )
-def test_series_that_another_fact_selects_is_not_treated_as_a_misspelling(selector, other, expected):
+def test_absent_selector_is_not_a_misspelling_if_a_second_fact_selects_the_similar_series(
+    selector, other, expected
+):
     assert fact(f"absent({selector})", OTHERS + REJECTS, other=other) is expected
 
 

@@ -32,7 +32,7 @@ def test_devnet_status_is_parsed_into_facts_blocks_and_wall_time():
     assert reading.wall_s == 1000.5
 
 
-def test_mapping_parses_numeric_strings_counts_lists_and_omits_missing_fields():
+def test_mapping_converts_numeric_strings_and_lists_to_numbers_and_omits_missing_fields():
     observer = http(
         "/status",
         26657,
@@ -59,7 +59,7 @@ def test_block_fact_requires_both_a_height_and_a_hash():
         assert reading_of(lacking, facts).facts == {}
 
 
-def test_block_list_is_recorded_and_its_highest_block_becomes_the_fact():
+def test_all_listed_blocks_are_recorded_and_the_highest_becomes_the_fact():
     blocks = [{"h": {"n": n}, "id": f"x{n}"} for n in ("9", "10", "8")] + [{"h": {"n": "11"}}]
     facts = {"finalized": {"each": "r.blocks", "point": ["h.n", "id"]}}
     reading = reading_of({"r": {"blocks": blocks}}, facts)
@@ -151,7 +151,7 @@ def test_long_strings_stay_distinct_after_truncation():
     assert len(first) == MAX_TEXT_LENGTH
 
 
-def test_python_observer_exception_or_bad_return_is_an_invalid_response():
+def test_response_is_invalid_if_a_python_observer_raises_or_returns_the_wrong_type():
     assert Observer("x", 1, "/", lambda body: Reading({"a": [1, "b"]})).reading("").facts == {"a": [1, "b"]}
     for wrong in (lambda body: {}["a"], lambda body: None, lambda body: body.nothing):
         with pytest.raises(InvalidResponse, match="cannot be parsed"):

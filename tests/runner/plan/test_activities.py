@@ -65,7 +65,7 @@ def test_activity_targets_no_node_and_does_not_add_to_the_blast_radius():
     assert planned.warnings == ()
 
 
-def test_after_windows_wait_for_the_activity_to_end():
+def test_recovery_windows_are_scheduled_only_when_the_activity_ends():
     after = expect("after", "drain", CONNECTED, "5s", "3s")
     faults = expect("after", "faults", CONNECTED, "7s", "3s")
     planned = plan(drain(), step("split", "partition", "halves", "10s", "5s"), expectations=[after, faults])
@@ -76,7 +76,7 @@ def test_after_windows_wait_for_the_activity_to_end():
     assert closes_at(over, [after, faults]) == 30 + 10 + 1
 
 
-def test_faults_can_be_judged_when_they_end_without_waiting_for_after_windows():
+def test_faults_can_be_judged_as_soon_as_they_end_even_if_a_recovery_window_is_open():
     after = expect("after", "split", CONNECTED, "20s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
     assert judged_at(plan(split, expectations=[after]), [], [after]) == 7 + 1
@@ -84,7 +84,7 @@ def test_faults_can_be_judged_when_they_end_without_waiting_for_after_windows():
     assert judged_at(plan(split, nap, expectations=[after]), [], [after]) == 7 + 23 + 1
 
 
-def test_action_in_a_recovery_window_warns_but_a_probe_does_not():
+def test_validation_warns_about_an_action_in_a_recovery_window_but_not_about_a_probe():
     after = expect("after", "split", CONNECTED, "10s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
     (warning,) = plan(split, drain(), expectations=[after]).warnings

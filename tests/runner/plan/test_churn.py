@@ -167,7 +167,7 @@ def test_churn_description_lists_every_absence_and_join():
     ]
 
 
-def test_replay_reproduces_the_churn_schedule_with_a_different_seed():
+def test_replay_reproduces_the_churn_schedule_even_if_the_seed_differs():
     plan = planned(CHURN, count=12)
     again = planned(CHURN, count=12, seed=99, choices={"churn": occurrence_named(plan, "churn").chosen})
     assert again.occurrences == plan.occurrences
@@ -192,7 +192,7 @@ def test_upgrade_without_a_duration_is_instantaneous_and_permanent():
     assert descriptions.describe_modifiers(plan.scenario.timeline[0]) == ["not reverted"]
 
 
-def test_upgrade_to_the_current_version_warns():
+def test_validation_warns_about_an_upgrade_to_the_current_version():
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v1"}, "10s"))
     assert plan.warnings == ("up: the fault has no effect: its targets already run that version",)
 

@@ -50,7 +50,7 @@ def test_added_step_can_refer_to_existing_steps(plan):
     assert trials(activate(grown, "again", 20))["again"].chosen.targets == after["crash"].chosen.targets
 
 
-def test_separate_seed_selects_the_targets_of_only_the_added_step(plan):
+def test_seed_given_with_an_added_step_affects_only_the_targets_of_that_step(plan):
     step = {"at": "20s", "for": "1s", "pause": {"pick": 4}, "name": "more"}
     found = [edits.with_steps(plan, [step], seed=n) for n in range(6)]
     assert len({trials(one)["more"].chosen.targets for one in found}) > 2
@@ -135,7 +135,7 @@ def test_cancelling_a_step_drops_only_steps_that_depend_on_it(plan, name):
     assert trials(left).keys() == {"other"}
 
 
-def test_cancelled_steps_end_and_do_not_return_after_later_edits(plan):
+def test_cancelling_ends_active_steps_and_later_edits_do_not_restore_cancelled_steps(plan):
     steps = [
         {"at": "12s", "for": "20s", "partition": "halves", "name": "cut"},
         {"at": "13s", "for": "1s", "pause": "n1", "name": "naps", "repeat": {"times": 4, "every": "2s"}},

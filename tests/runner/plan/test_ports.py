@@ -49,7 +49,7 @@ def test_plan_text_lists_blocked_ports_and_shows_the_network_as_connected():
     assert "1           9" in output.split("predicted network state")[1]
 
 
-def test_port_block_fully_covered_by_a_partition_warns_of_no_effect():
+def test_validation_warns_if_a_partition_fully_covers_a_port_block():
     whole = step("split", "cut", {"between": HALVES}, "5s", "30s")
     assert any(w.startswith("quiet: the fault has no effect") for w in plan(quiet(), whole).warnings)
     later = step("split", "cut", {"between": HALVES}, "15s", "30s")

@@ -22,7 +22,7 @@ def triggered(**rest):
     )
 
 
-def test_triggered_steps_and_their_dependents_start_unscheduled():
+def test_triggered_steps_and_their_dependents_are_initially_unscheduled():
     one = triggered()
     assert one.open_steps == ("some", "later", "then")
     assert times(one) == {"fixed": (10, 15)}
@@ -69,7 +69,7 @@ def test_step_in_protocol_time_is_unscheduled_until_genesis_is_known():
     assert times(activate(one, "edge", at)) == {"edge": (25, 55)}
 
 
-def test_early_end_reschedules_dependent_steps_unless_they_have_started():
+def test_ending_a_step_early_reschedules_dependent_steps_that_have_not_started():
     one = plan(
         step("some", "kill", "n1", "10s", "60s", until=CONDITION),
         step("early", "pause", "n2", "end of some - 10s", "5s"),
@@ -125,7 +125,7 @@ def rolling(**rest):
     )
 
 
-def test_conditional_roll_starts_each_batch_on_activation():
+def test_conditional_roll_schedules_each_batch_only_when_the_batch_is_activated():
     one = rolling()
     assert one.open_steps == ("after",)
     assert one.occurrences[0].pending == (("n3", "n4"), ("n5",))
@@ -175,7 +175,7 @@ def test_replay_reuses_the_targets_of_the_earlier_run():
         plan(step("skew", "kill", "n1", "1s", "5s"), choices={"skew": Chosen(("n77",))})
 
 
-def test_replayed_targets_let_a_where_step_be_scheduled_in_advance():
+def test_step_with_a_where_filter_is_scheduled_in_advance_when_its_targets_are_replayed():
     one = plan(step("x", "isolate", {"where": "leader"}, "10s", "5s"), choices={"x": Chosen(("n4",))})
     assert one.open_steps == ()
     assert one.occurrences[0].chosen.targets == ("n4",)
@@ -219,7 +219,7 @@ def redrawn():
     return activate(one, "frozen", 1, facts={"n1": {"leader": True}})
 
 
-def test_redraw_evaluates_where_before_each_occurrence():
+def test_redraw_evaluates_the_where_filter_before_each_occurrence():
     one = redrawn()
     for leader in ("n2", "n3"):
         one = activate(one, "frozen", opens_at(one, "frozen"), facts={leader: {"leader": True}})

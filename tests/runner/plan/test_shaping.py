@@ -102,7 +102,7 @@ def test_connection_reset_is_planned_as_an_event_without_state_change():
     assert [c.at_s for c in changes(rolled) if c.events] == [10, 15]
 
 
-def test_delay_on_fully_partitioned_links_warns_of_no_effect():
+def test_validation_warns_about_a_delay_on_fully_partitioned_links():
     split = step("split", "partition", {"sides": [["n1", "n2"], "rest"]}, "10s", "20s")
     between = {"between": [["n1", "n2"], ["n3", "n4"]], "delay": "50ms"}
     within = step("slow", "link", between, "12s", "10s")
@@ -116,14 +116,14 @@ def test_delay_on_fully_partitioned_links_warns_of_no_effect():
         assert not plan(split, other, count=4).warnings
 
 
-def test_bandwidth_limit_under_a_stricter_limit_warns_of_no_effect():
+def test_validation_warns_if_a_stricter_limit_makes_a_bandwidth_limit_ineffective():
     narrow = step("narrow", "link", {"rate": "1mbit"}, "10s", "20s")
     wide = step("wide", "link", {"of": "n1", "rate": "10mbit"}, "10s", "20s")
     [warning] = plan(narrow, wide).warnings
     assert warning == "wide: the fault has no effect: overlapping faults already have the same effect"
 
 
-def test_long_delay_warns_that_heartbeats_are_delayed_too():
+def test_validation_warns_that_a_long_link_delay_also_delays_heartbeats():
     def late(*steps, **rest):
         return [w for w in linked(*steps, **rest).warnings if "are delayed by" in w]
 
@@ -143,7 +143,7 @@ def test_long_delay_warns_that_heartbeats_are_delayed_too():
     )
 
 
-def test_very_low_loss_rate_or_memory_limit_warns():
+def test_validation_warns_about_a_very_low_loss_rate_or_memory_limit():
     def warnings_for(kind, written):
         return plan(step("x", kind, written, "10s", "20s")).warnings
 
@@ -156,7 +156,7 @@ def test_very_low_loss_rate_or_memory_limit_warns():
     assert not warnings_for("starve", {"memory": "64MiB", "cpu": "1%"})
 
 
-def test_fault_too_short_to_measure_warns():
+def test_validation_warns_if_a_fault_is_too_short_to_measure():
     for kind, written in (
         ("link", {"loss": "5%"}),
         ("starve", {"cpu": "5%"}),

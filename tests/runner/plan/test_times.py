@@ -158,7 +158,7 @@ def test_times_and_selectors_can_refer_to_a_single_occurrence():
     assert set(trials["y"].chosen.targets) <= set(trials["s.1"].chosen.sides["a"])
 
 
-def test_fault_with_duration_rest_lasts_until_the_end_of_the_run():
+def test_fault_is_permanent_if_its_duration_is_the_keyword_rest():
     one = plan(step("s", "kill", "n1", "10s", "rest"), step("t", "kill", "n2", "20s", "5s"))
     assert one.occurrences[0].permanent
     assert model_at(one, 1e9).running() == tuple(f"n{i}" for i in range(2, 10))

@@ -106,7 +106,7 @@ def result(journal, that="10s", phase="always", **rest):
     ],
     ids=["minority", "election", "one leader", "heal", "slow", "relapse", "only the minority", "never"],
 )
-def test_available_is_violated_if_the_healthy_quorum_stops_serving_for_too_long(fails, verdict):
+def test_available_predicate_is_violated_if_the_healthy_quorum_stops_serving_for_too_long(fails, verdict):
     assert result(served(fails)).verdict == verdict
 
 
@@ -117,7 +117,7 @@ def test_outage_without_a_quorum_does_not_violate_available():
 
 
 @pytest.mark.parametrize(("outage_ends", "verdict"), [(40, "unknown"), (20, "held")])
-def test_an_outage_while_all_links_are_slow_prevents_held(outage_ends, verdict):
+def test_availability_is_unknown_if_a_long_outage_occurs_while_all_links_are_slow(outage_ends, verdict):
     journal = Journal(World(list(N)), until=50.0).step("slow", "link", 15, 40, targets=N, claims=("shaped",))
     journal.model(15, slow(2)).model(40, {})
     assert result(served(lambda node, t: 15 < t < outage_ends, journal)).verdict == verdict
@@ -129,12 +129,12 @@ def test_a_long_write_outage_violates_available_even_if_reads_succeed(outage_end
     assert result(recorded(fails), "8s").verdict == verdict
 
 
-def test_available_is_unknown_during_a_fault_shorter_than_its_time_limit():
+def test_available_predicate_is_unknown_during_a_fault_shorter_than_its_time_limit():
     journal = served(lambda node, t: 15 < t < 40)
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
 
 
-def test_available_is_unknown_if_an_outage_lasts_until_the_end_of_a_short_fault():
+def test_available_predicate_is_unknown_if_an_outage_lasts_until_the_end_of_a_short_fault():
     journal = served(lambda node, t: 18 < t < 40)
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
     assert result(served(lambda node, t: 18 < t < 30), "30s", "during", of="split").verdict == "held"
@@ -187,7 +187,7 @@ def test_outage_during_a_host_stall_is_unknown():
 
 
 @pytest.mark.parametrize(("halt_s", "verdict"), [(8, "held"), (14, "violated")])
-def test_available_with_a_fact_is_violated_if_the_fact_stops_rising_for_too_long(halt_s, verdict):
+def test_availability_is_violated_if_the_configured_fact_stops_rising_for_too_long(halt_s, verdict):
     def facts(t, node):
         return {"height": int(t - min(max(t - 15, 0), halt_s))}
 
@@ -196,7 +196,7 @@ def test_available_with_a_fact_is_violated_if_the_fact_stops_rising_for_too_long
 
 
 @pytest.mark.parametrize(("fields", "problems"), [("9s", 1), ("{within: 9s, fact: height}", 0)])
-def test_available_is_rejected_without_a_workload_or_a_fact(fields, problems):
+def test_available_predicate_is_rejected_without_a_workload_or_a_fact(fields, problems):
     assert (
         len(load(scenario_texts.scenario(expect=f"{{always: {{available: {fields}}}}}")).problems) == problems
     )

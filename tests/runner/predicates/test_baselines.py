@@ -81,7 +81,9 @@ def test_a_node_that_others_still_list_is_not_isolated():
 
 
 @pytest.mark.parametrize(("since", "expected"), [(29, HELD), (25, VIOLATED)])
-def test_connected_tolerates_a_brief_mismatch_between_peer_lists_polled_at_different_times(since, expected):
+def test_connected_predicate_tolerates_a_brief_mismatch_between_peer_lists_polled_at_different_times(
+    since, expected
+):
     journal = mesh(lambda t: {"n4": ""} if t > since else {})
     assert found(journal, {"connected": {"graph": "mesh"}}).answer is expected
 

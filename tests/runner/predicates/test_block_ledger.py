@@ -39,7 +39,7 @@ def known(ledger):
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_batch_recording_equals_recording_node_by_node(seed):
+def test_ledger_is_the_same_whether_nodes_are_recorded_in_a_batch_or_one_by_one(seed):
     together, single = Ledger(), Ledger()
     for t, nodes, points, tip in random_samples(seed):
         replaced = list(together.record_all(t, nodes, points, tip))

@@ -143,13 +143,13 @@ def test_a_replay_from_below_the_first_observed_height_is_not_a_reorg():
     assert result(rewound(56, False, speed=10).run(20), "reorg_depth <= 3") is HELD
 
 
-def test_a_rewind_whose_old_blocks_were_not_read_again_is_unknown():
+def test_reorg_depth_is_unknown_after_a_rewind_if_the_old_blocks_were_not_reread():
     assert result(rewound(680, True).run(20), "reorg_depth <= 3") is UNKNOWN
 
 
 @pytest.mark.parametrize(("phase", "since"), [("always", 3.2), ("after", 14.2)])
 @pytest.mark.parametrize(("first", "expected"), [(20, VIOLATED), (25, HELD)])
-def test_prefix_intact_covers_the_blocks_up_to_the_latest_fault(phase, since, first, expected):
+def test_prefix_intact_predicate_covers_the_blocks_up_to_the_latest_fault(phase, since, first, expected):
     chains = PolledChains(replacing(first, at=14), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit.1", start=3.2, end=4.2)
     chains.write("step", trial="hit.2", start=12.2, end=14.2)

@@ -3,7 +3,7 @@
 from tests.builders.journals import Journal, World, chain, found, names
 
 
-def test_conflict_reason_lists_a_node_that_replaced_its_block_only_once():
+def test_conflict_reason_lists_a_node_only_once_even_if_the_node_replaced_its_block():
     def facts(t, node):
         block = "x" if node == "n4" or (node == "n3" and t < 10) else "b"
         return chain(t) | {"finalized": [6, block]}

@@ -57,7 +57,7 @@ def test_custom_predicate_holds_on_a_healthy_network_and_is_violated_by_a_defect
 
 @both
 @pytest.mark.parametrize("n2", [{"pool": None}, "timeout"])
-def test_a_missing_fact_or_silent_node_is_unknown_even_if_the_code_accepts_anything(kind, n2):
+def test_custom_predicate_is_unknown_for_a_missing_fact_or_silent_node_even_if_always_true(kind, n2):
     assert always(kind(lambda facts: True), n2).verdict == "unknown"
 
 

@@ -111,7 +111,7 @@ def test_a_stale_read_is_a_violation_at_any_time(start):
         "rejected cas applied",
     ],
 )
-def test_linearizable_is_unknown_if_the_workload_self_tests_fail(change, verdict):
+def test_linearizable_predicate_is_unknown_if_the_workload_self_tests_fail(change, verdict):
     assert always(recorded(change)).verdict == verdict
 
 
@@ -119,7 +119,9 @@ def test_linearizable_is_unknown_if_the_workload_self_tests_fail(change, verdict
     ("silent", "start", "end", "verdict"),
     [("n4", 15, 35, "held"), ("n2", 8, 14, "unknown"), ("n2", 8, 9, "held"), ("n2", 25, 40, "unknown")],
 )
-def test_linearizable_is_unknown_if_a_node_with_a_quorum_serves_no_reads(silent, start, end, verdict):
+def test_linearizable_predicate_is_unknown_if_a_node_with_a_quorum_serves_no_reads(
+    silent, start, end, verdict
+):
     change = editing(
         lambda node, t, kind: (node, kind) == (silent, "read") and start < t < end, outcome="unknown"
     )
@@ -160,7 +162,7 @@ def test_clock_error_between_hosts_widens_the_operation_intervals(ahead_s, error
     assert verdict != "held" or "600.0 ms" in found.caveats[0]
 
 
-def test_node_that_reads_from_a_separate_store_is_unknown_despite_slow_responses():
+def test_result_is_unknown_if_a_node_reads_from_a_separate_store_even_when_responses_are_slow():
     def slow(node, t, row):
         return [*row[:4], row[4] + 99_000_000, *row[5:]]
 

@@ -82,7 +82,7 @@ def test_fact_absent_from_a_full_sample_becomes_unknown():
 
 
 @pytest.mark.parametrize("expression", [{"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_fact_never_reported_is_unknown_unless_the_node_was_always_down(expression):
+def test_result_is_unknown_if_a_node_never_reports_the_fact_unless_the_node_was_always_down(expression):
     mute = network(lambda t, n: {"height": int(t)} if n == "n3" else chain(t))
     assert found(mute, expression).answer is UNKNOWN
     assert "n3 does not report finalized" in found(mute, expression).reason
@@ -92,7 +92,7 @@ def test_fact_never_reported_is_unknown_unless_the_node_was_always_down(expressi
 
 
 @pytest.mark.parametrize("expression", [{"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_node_that_stops_responding_is_unknown_unless_a_fault_killed_it(expression):
+def test_result_is_unknown_if_a_node_stops_responding_unless_a_fault_killed_the_node(expression):
     def mute(t, n):
         return "timeout" if n == "n3" and t >= 8 else chain(t)
 

@@ -178,7 +178,7 @@ def test_unresponsive_probe_is_unknown_even_if_other_predicates_hold():
         assert (verdict, "api has not responded" in reason) == ("unknown", True)
 
 
-def test_other_predicate_can_be_violated_before_the_first_probe_response():
+def test_predicate_listed_with_a_probe_can_be_violated_before_the_first_probe_response():
     def silent(t, n):
         return "timeout" if 7.5 < t < 10 else {"height": 1}
 
@@ -190,7 +190,7 @@ def test_other_predicate_can_be_violated_before_the_first_probe_response():
     assert result.causes == (Cause("up", kind="unresponsive"),)
 
 
-def test_negation_is_applied_to_each_sample():
+def test_negated_probe_holds_only_if_the_probe_fails_at_every_sample():
     bad = expect("during", {"not": PROBE}, of="split")
     assert answer(add_replies(network(), 5.0, 20.0, met=False), bad)[0] == "held"
     mixed = add_replies(add_replies(network(), 5.0, 10.0, met=False), 10.0, 20.0)

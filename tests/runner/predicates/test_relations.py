@@ -49,12 +49,14 @@ def test_component_count_of_a_single_target_is_unknown():
 
 
 @pytest.mark.parametrize(("fields", "expected"), [({}, VIOLATED), ({"but": "n4"}, HELD)])
-def test_no_conflict_compares_a_single_target_with_every_node_that_is_not_excluded(fields, expected):
+def test_no_conflict_predicate_compares_a_single_target_with_every_node_that_is_not_excluded(
+    fields, expected
+):
     check = {"no_conflict": {"fact": "finalized", "of": "n3", **fields}}
     assert result(forked("n4"), check).answer is expected
 
 
-def test_agree_is_unknown_for_a_single_target_if_all_other_nodes_are_unresponsive():
+def test_agree_predicate_is_unknown_for_a_single_target_if_all_other_nodes_are_unresponsive():
     check = {"agree": {"fact": "head", "of": "n3"}}
     assert result(lambda t, n: chain(t) if n == "n3" else "timeout", check).answer is UNKNOWN
 
@@ -122,7 +124,7 @@ def test_safety_predicates_are_unknown_if_nothing_was_finalized(name, height):
 
 @pytest.mark.parametrize("side", [("n3",), ("n3", "n4")])
 @pytest.mark.parametrize(("seconds", "expected"), [(1.5, HELD), (5, UNKNOWN)])
-def test_no_conflict_is_unknown_if_heights_were_not_compared_despite_a_later_common_block(
+def test_no_conflict_predicate_is_unknown_for_uncompared_heights_even_if_a_later_block_matches(
     side, seconds, expected
 ):
     def facts(t, node):
@@ -139,7 +141,7 @@ def test_heights_that_a_lagging_node_skipped_need_no_comparison():
     assert finding.answer is HELD
 
 
-def test_a_rollback_at_a_restart_violates_never_back_even_before_the_window_opens():
+def test_never_back_predicate_is_violated_by_a_rollback_at_a_restart_before_the_window_opens():
     def facts(t, node):
         return chain(t) if node != "n1" or t < 10 else "refused" if t < 12.5 else chain(t - 8)
 

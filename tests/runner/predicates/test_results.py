@@ -286,7 +286,7 @@ def test_every_predicate_has_held_violated_and_unknown_test_cases():
         assert answers.get(name, set()) >= expected, name
 
 
-def test_components_uses_reachability_during_a_fault_and_the_peer_graph_after():
+def test_component_count_uses_reachability_during_a_fault_and_the_peer_graph_afterwards():
     journal = network(edges=RING, reach=CUT)
     assert found(journal, "components == 2", phase="during").answer is HELD
     assert found(journal, "components == 2", phase="after").answer is VIOLATED
@@ -300,7 +300,7 @@ def test_paused_node_is_ignored_unless_named_explicitly():
     assert (only.answer, only.neutral) == (UNKNOWN, True)
 
 
-def test_height_regression_violates_never_back_unless_the_disk_was_wiped():
+def test_never_back_predicate_is_violated_by_a_falling_height_unless_the_disk_was_wiped():
     def facts(t, n):
         if n == "n1" and 8 <= t < 9.5:
             return "refused"

@@ -29,7 +29,7 @@ def sent(**more):
     return Load(list(N), until=38.0, **more)
 
 
-def test_nothing_lost_holds_if_all_acknowledged_writes_are_stored():
+def test_nothing_lost_predicate_holds_if_all_acknowledged_writes_are_stored():
     assert always(sent(), "nothing_lost") == (
         "held",
         "payments: all 1650 acknowledged writes are at n1, n2, n3, n4",
@@ -83,7 +83,7 @@ def holds_at(*readers):
         (Load(list(N), until=18.0), "nothing was sent to n1 from 13.0 s on"),
     ],
 )
-def test_nothing_lost_is_unknown_without_writes_or_a_complete_read_back(load, why):
+def test_nothing_lost_predicate_is_unknown_without_writes_or_a_complete_read_back(load, why):
     answer, reason = always(load, "nothing_lost")
     assert (answer, why in reason) == ("unknown", True), reason
 
@@ -92,7 +92,7 @@ def test_predicate_on_a_workload_that_sent_nothing_is_unknown():
     assert always(sent(), {"nothing_lost": "others"}) == ("unknown", "nothing of others was sent")
 
 
-def test_worst_result_of_several_workloads_applies():
+def test_predicate_over_several_workloads_takes_the_worst_result():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
     sent(name="calm").write(journal)
     sent(name="writes", seeks=False).write(journal)
@@ -113,7 +113,7 @@ def test_node_that_is_down_at_the_end_is_excluded_from_the_read_back():
     assert always(load, "nothing_lost", journal=journal)[1].endswith("are at n1, n2, n3")
 
 
-def test_unrecorded_responses_make_nothing_lost_unknown():
+def test_nothing_lost_predicate_is_unknown_if_responses_were_not_recorded():
     journal = sent().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
     load = next(e for e in journal.extra if e["event"] == "load" and e["t"] > 20)
     load["nodes"]["n2"].update(acked="", ms=[])
@@ -198,7 +198,7 @@ def test_per_key_read_back_cannot_detect_duplicates():
     assert "cannot detect duplicates" in always(sent(), "nothing_twice")[1]
 
 
-def test_serves_compares_against_the_pre_fault_baseline():
+def test_serves_predicate_compares_against_the_pre_fault_baseline():
     def answer(node, due):
         if 15 <= due < 25 and node in SIDES[1]:
             return "unknown", "timeout"
@@ -273,7 +273,7 @@ def test_latency_baseline_excludes_periods_of_cpu_pressure():
     assert (found, "short of CPU before the faults" in reason) == ("unknown", True)
 
 
-def test_serves_holds_under_cpu_pressure_if_latency_passes_for_any_baseline():
+def test_serves_predicate_holds_under_cpu_pressure_if_latency_passes_whatever_the_baseline():
     def slow_before(node, due):
         return "ok", 90.0 if due < 15 else 8.0
 
@@ -281,7 +281,7 @@ def test_serves_holds_under_cpu_pressure_if_latency_passes_for_any_baseline():
 
 
 @pytest.mark.parametrize(("what", "answer"), [("refused", "held"), ("unknown", "unknown")])
-def test_unanswered_baseline_requests_under_cpu_pressure_make_serves_unknown(what, answer):
+def test_serves_predicate_is_unknown_if_baseline_requests_go_unanswered_under_cpu_pressure(what, answer):
     def half(node, due):
         return (what, "why") if round(due * 50) // 4 % 2 else ("ok", 4.0)
 
@@ -289,7 +289,7 @@ def test_unanswered_baseline_requests_under_cpu_pressure_make_serves_unknown(wha
     assert during(sent(answer=half, busy=lambda t: 1.0))[0] == answer
 
 
-def test_serves_reports_a_missing_pre_fault_baseline():
+def test_serves_predicate_reports_a_missing_pre_fault_baseline():
     journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
     assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
     load = sent(answer=lambda node, due: ("ok", 4.0) if due > 15 else ("refused", "status 400"))
@@ -304,12 +304,12 @@ def test_restarted_node_is_judged_only_on_requests_since_it_recovered():
     assert always(load, {"serves": {"share": "100%"}}, journal=journal)[0] == "held"
 
 
-def test_serves_reports_a_target_that_receives_no_requests():
+def test_serves_predicate_reports_a_target_that_receives_no_requests():
     load = Load(["n1", "n2"], until=38.0)
     assert always(load, {"serves": {"of": "n3"}})[1].endswith("payments: no requests are sent to n3")
 
 
-def test_serves_is_unknown_with_too_few_requests():
+def test_serves_predicate_is_unknown_with_too_few_requests():
     answer, reason = during(sent(rate=1.0))
     assert (answer, "only 4 requests were due yet" in reason) == ("unknown", True), reason
 
@@ -318,13 +318,13 @@ def test_serves_is_unknown_with_too_few_requests():
     ("latency", "share", "answer"),
     [("5s", "99%", "held"), ("1s", "99%", "violated"), ("3s", "99%", "unknown"), ("1s", "40%", "held")],
 )
-def test_included_checks_the_fraction_of_writes_included_within_the_latency(latency, share, answer):
+def test_included_predicate_checks_the_fraction_of_writes_included_within_the_latency(latency, share, answer):
     # Half of them take 3.4 s; what is in the chain is seen up to 2 s later.
     load = chain(stored=lambda reader, node, number, due: due + (3.4 if number % 2 else 0.01))
     assert always(load, {"included": {"latency": latency, "share": share}})[0] == answer
 
 
-def test_included_is_unknown_if_responses_are_unrecorded_or_sending_stopped():
+def test_included_predicate_is_unknown_if_responses_are_unrecorded_or_sending_stopped():
     journal = chain().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
     for load in journal.extra:
         if load["event"] == "load" and 18 < load["t"] < 22:
@@ -348,7 +348,7 @@ def reading(*stale_from):
     return journal
 
 
-def test_no_stale_read_is_unknown_if_reads_stop_long_before_the_run_ends():
+def test_no_stale_read_predicate_is_unknown_if_reads_stop_long_before_the_run_ends():
     journal = reading()
     assert always(None, "no_stale_read", journal=journal)[0] == "held"
     journal.extra = [e for e in journal.extra if e["event"] != "read" or e["t"] < 20]
@@ -373,7 +373,7 @@ def test_stale_read_violates_only_the_windows_in_which_it_occurred():
     assert "1 of 385 reads were stale" in found["always"].reason
 
 
-def test_no_stale_read_is_unknown_without_reads():
+def test_no_stale_read_predicate_is_unknown_without_reads():
     assert always(sent(), "no_stale_read")[0] == "unknown"
     [found] = run(None, expect("always", "no_stale_read"), journal=reading()).values()
     assert found.verdict == "held"

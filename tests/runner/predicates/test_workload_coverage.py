@@ -97,7 +97,7 @@ def test_result_is_unknown_if_a_low_rate_sends_no_request_during_a_fault():
     ],
     ids=["no quorum", "below the resolution", "with a quorum", "never back", "one pair"],
 )
-def test_failed_reads_make_no_stale_read_unknown_unless_they_are_excused(fails, verdict):
+def test_no_stale_read_predicate_is_unknown_if_reads_fail_without_an_excuse(fails, verdict):
     assert always(recorded(reads=lambda *read: not fails(*read)), "no_stale_read").verdict == verdict
 
 
@@ -168,7 +168,7 @@ def test_latency_caused_by_waiting_for_blocks_stays_conclusive_under_cpu_pressur
 
 
 @pytest.mark.parametrize(("that", "verdict"), [("serves", "unknown"), ({"serves": "payments"}, "held")])
-def test_serves_is_unknown_if_all_nodes_of_one_workload_are_stopped(that, verdict):
+def test_serves_predicate_is_unknown_if_all_nodes_of_one_workload_are_stopped(that, verdict):
     journal = Journal(World(list(N)), until=40.0).kill(15, 25, ["n4"])
     Load(list(N[:3]), until=39.5).write(journal)
     Load(["n4"], until=39.5, name="votes").write(journal)

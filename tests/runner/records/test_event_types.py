@@ -41,7 +41,7 @@ def test_only_agent_event_types_are_relayed_to_the_journal():
     assert {"run", "step", "end", "healed"}.isdisjoint(JOURNALLED_EVENTS)
 
 
-def test_a_list_field_of_the_index_collects_the_events_of_its_type():
+def test_journal_index_groups_events_into_lists_by_type():
     index, events = JournalIndex(), [{"t": 1.0, "event": kind} for kind in ("clock", "wiped", "clock_check")]
     for event in events:
         index.feed(event)

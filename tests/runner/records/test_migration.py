@@ -54,7 +54,7 @@ def test_the_reader_migrates_only_journals_of_an_older_revision(tmp_path, kind, 
 
 
 @pytest.mark.parametrize(("kind", "fields", "changes"), CASES)
-def test_an_upgrade_is_idempotent_and_leaves_its_input_unchanged(kind, fields, changes):
+def test_journal_migration_is_idempotent_and_leaves_its_input_unchanged(kind, fields, changes):
     events = [OLD, SCAN, {"t": 9.0, "event": kind, **fields}]
     before, once = copy.deepcopy(events), list(journals.upgrade(events))
     assert (events, list(journals.upgrade(once))) == (before, once)

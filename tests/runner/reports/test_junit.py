@@ -42,7 +42,7 @@ def test_held_run_has_no_failures_and_matches_the_snapshot(held, snapshot):
     assert junit([held], took_s=[37.5]) == snapshot
 
 
-def test_violated_is_a_failure_and_unknown_or_unverified_is_an_error(violated):
+def test_junit_maps_violations_to_failures_and_unknown_or_unverified_results_to_errors(violated):
     root = parsed(violated)
     check_shape(root)
     found = {c.get("name"): [i.tag for i in c] for c in root.iter("testcase")}

@@ -69,7 +69,7 @@ def test_older_runs_use_log_timestamps_corrected_for_clock_skew_and_time_zone(tm
     assert data["estimated"]
 
 
-def test_new_log_templates_rank_first_then_by_severity_and_failing_node(tmp_path):
+def test_log_templates_are_ranked_by_novelty_then_severity_then_failing_node(tmp_path):
     lines = [
         (1, "n1", "ERROR no peer 7"),
         (2, "n1", "INFO block 1"),

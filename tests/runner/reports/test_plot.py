@@ -32,12 +32,12 @@ def test_plot_shows_every_trial_including_those_that_never_recovered():
     assert "Sampling interval: 0.5 s" in note
 
 
-def test_unrecovered_trials_with_different_deadlines_are_labelled_never():
+def test_plot_uses_the_label_never_for_unrecovered_trials_if_their_deadlines_differ():
     words = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
     assert "never" in words
 
 
-def test_second_parameter_becomes_series_and_third_becomes_panels():
+def test_plot_shows_the_second_parameter_as_series_and_the_third_as_panels():
     cells = product(("10s", "20s", "40s"), ("10%", "30%"), ("halves", "ring"))
     svg, words = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
     assert words[:2] == ["small = 10%", "small = 30%"]

@@ -40,7 +40,7 @@ def test_probes_that_never_passed_are_not_reported_as_cut(run):
     assert "are cut" not in text
 
 
-def test_heal_is_not_reported_while_another_fault_keeps_the_node_down(run):
+def test_heal_of_a_kill_is_not_reported_while_an_overlapping_kill_keeps_the_node_down(run):
     """A node that two faults hold down is not expected to start when one of them ends."""
     from tests.runner.reports.example_run import model, step
 
@@ -172,7 +172,7 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
         ),
     ],
 )
-def test_crashes_fault_lapses_unmet_triggers_and_heals_produce_a_progress_line(given, message):
+def test_progress_line_is_printed_for_a_crash_a_lapsed_fault_an_unmet_trigger_or_a_heal(given, message):
     assert message in "\n".join(progress_lines([given]))
 
 

@@ -121,7 +121,7 @@ def test_run_counts_include_min_median_and_max_recovery_time(held):
     assert counts(runs) == "3 runs: 3 held\n  recovered after 1.0 s / 2.0 s / 4.0 s (min / median / max)"
 
 
-def test_slowest_recovery_considers_only_after_expectations(held):
+def test_slowest_recovery_time_is_taken_only_from_recovery_expectations(held):
     held["expectations"][0]["recovery_s"] = 50.0
     assert slowest_recovery(held) == 2.4
 

@@ -93,7 +93,7 @@ def test_devnet_topic_lists_its_bugs():
         assert set(bug) == {"name", "about", "caught_by", "expectation", "reason_has"}
 
 
-def test_unknown_topic_suggests_the_closest_match():
+def test_error_for_an_unknown_topic_suggests_the_closest_match():
     with pytest.raises(UnknownTopic, match="did you mean 'kill'"):
         explain("kil")
 

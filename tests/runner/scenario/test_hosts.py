@@ -42,7 +42,7 @@ def test_selected_hosts_without_a_node_cause_a_warning(keys, warns):
     assert any("no node on west; set count: 2" in note for note in notes) is warns
 
 
-def test_error_states_that_there_are_fewer_hosts_than_nodes(tmp_path):
+def test_network_with_fewer_hosts_than_nodes_is_rejected_with_both_counts(tmp_path):
     (problem,) = problems(network("{count: 3, find: {unit: chain}}"), tmp_path)
     assert problem.startswith("only 2 hosts were found for 3 nodes (east, west)")
 

@@ -233,7 +233,7 @@ def test_set_option_overrides_any_value_by_path():
     assert (parsed.seed, parsed.limits.time, parsed.about) == (9, Duration(5, "m"), "a: b")
 
 
-def test_set_path_without_an_index_applies_to_every_list_item():
+def test_set_option_applies_to_every_list_item_if_its_path_has_no_index():
     groups = "[{group: a, names: n, count: 4, use: devnet}, {group: b, names: m, count: 2, use: devnet}]"
     text = scenario(step=STEP, network=f"network: {{driver: local, nodes: {groups}}}\n")
     parsed = valid_scenario(text, sets=["network.nodes.bugs=[forgets-peers]", "network.nodes.1.count=3"])

@@ -158,6 +158,6 @@ def test_commands_in_a_preset_file_need_permission(tmp_path):
         ("[]", "'observe' is missing"),
     ],
 )
-def test_problems_of_a_preset_file_have_their_position(tmp_path, text, message):
+def test_errors_in_a_preset_file_are_reported_with_their_position(tmp_path, text, message):
     (tmp_path / "kv.yaml").write_text(text)
     assert message in "\n".join(map(str, load(WITH_PRESET.replace("USE", "kv.yaml")).problems))

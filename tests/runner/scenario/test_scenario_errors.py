@@ -557,11 +557,11 @@ timeline:
     assert "\n".join(map(str, found)) == snapshot
 
 
-def test_a_single_equals_sign_suggests_the_comparison():
+def test_error_for_a_single_equals_sign_suggests_a_double_equals_sign():
     (problem,) = load(scenario(step=SPLIT, expect="{during: split, that: components = 2}")).problems
     assert "'components == 2'" in problem.message
 
 
-def test_an_unknown_top_level_key_lists_the_valid_keys():
+def test_error_for_an_unknown_top_level_key_lists_the_valid_keys():
     (problem,) = load(scenario(step=SPLIT) + "xyzzy: 1\n").problems
     assert "(available: seatrial, name, about" in problem.message

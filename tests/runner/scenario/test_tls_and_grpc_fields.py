@@ -61,7 +61,7 @@ def test_source_file_given_as_a_descriptor_set_is_rejected_with_the_fix():
 @pytest.mark.parametrize(
     ("outcome", "responds"), [("relay late", None), ("gRPC query: x", None), ("timeout", False)]
 )
-def test_only_failures_of_the_node_itself_mark_it_as_unresponsive(outcome, responds):
+def test_node_is_not_marked_unresponsive_if_its_query_fails_inside_seatrial(outcome, responds):
     state = QueryState(QUERY, max_missed_samples=2)
     state.update({"answers": {"n1": outcome}}, 0.0, lambda node, at: at)
     assert state.is_responsive is responds

@@ -43,6 +43,6 @@ def test_learned_hold_period_applies_unless_hold_is_set():
     assert within_and_hold(expectation("before", hold="2s"), {}, 7.5) == (BEFORE_WITHIN_S, 2.0)
 
 
-def test_wait_deadline_follows_within_and_is_infinite_without_it():
+def test_wait_deadline_is_infinite_unless_the_within_option_is_set():
     assert wait_deadline(parse_duration("2 layers"), {"layer": 2.0}, 10.0) == 14.0
     assert wait_deadline(None, {}, 10.0) == inf

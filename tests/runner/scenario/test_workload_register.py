@@ -33,7 +33,7 @@ def test_client_program_also_handles_reads_and_compare_and_swap():
     assert own.read.program == own.cas.program == ("client",)
 
 
-def test_register_and_unique_key_predicates_can_be_used_together_with_both_workloads():
+def test_scenario_with_register_and_unique_key_workloads_accepts_the_predicates_of_both():
     assert not loaded("[etcd, etcd-register]", "[linearizable, nothing_lost, no_stale_read, serves]").problems
 
 

@@ -37,7 +37,7 @@ def test_each_changed_or_deleted_file_is_reported(folder, verify, name):
     assert verify(folder, "--no-judge")[1][0] == f"{name}: missing"
 
 
-def test_added_and_removed_runs_are_one_finding_each(folder, verify):
+def test_verification_reports_each_added_or_removed_run_as_one_finding(folder, verify):
     (folder / BAD).rename(folder / "trials/better")
     assert verify(folder)[1][:2] == [
         f"{BAD}: missing",

@@ -106,7 +106,7 @@ def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
 @pytest.mark.parametrize(
     ("first", "code"), [("late", 0), ("late, then fork", 1), ("late, cut short", 3), ("late, unobserved", 3)]
 )
-def test_a_tolerated_violated_trial_blocks_the_launch_unless_it_satisfies_the_never_rule(user, first, code):
+def test_gate_tolerates_a_violated_trial_only_if_the_trial_satisfies_the_never_rule(user, first, code):
     user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
     assert user("gate", "g.yaml", trials=[first, "held"]) == code
 
@@ -127,7 +127,7 @@ def test_every_command_derives_the_decision_from_the_trials(user, cache):
 
 
 @pytest.mark.parametrize("pattern", ["trials/*", "attempts/*", "trials/*/verdict.json"])
-def test_deleting_a_violated_trial_does_not_let_a_resumed_gate_launch(user, pattern):
+def test_resumed_gate_does_not_pass_after_its_violated_trial_is_deleted(user, pattern):
     user.define(1, "inconclusive: 5")
     assert user("gate", "g.yaml", trials=["late"]) == 1
     next(user.folder.glob(pattern)).rename("removed")
@@ -164,7 +164,7 @@ def test_the_manifest_detects_a_change_to_any_file_of_the_gate(user):
 
 
 @pytest.mark.parametrize("also", ["gate.json", "evidence.json"])
-def test_deleting_the_last_trial_with_its_record_makes_the_gate_refuse_to_resume(user, also):
+def test_gate_refuses_to_resume_after_its_last_trial_and_attempt_record_are_deleted(user, also):
     user.define(1, "never: no_conflict")
     assert user("gate", "g.yaml", trials=["fork"]) == 1
     shutil.rmtree(next(user.folder.glob("trials/*")))
@@ -174,7 +174,7 @@ def test_deleting_the_last_trial_with_its_record_makes_the_gate_refuse_to_resume
 
 
 @pytest.mark.parametrize("pattern", ["definition.json", "attempts/*", "trials/*/journal*", "evidence.json"])
-def test_a_gate_with_altered_results_refuses_to_resume_and_sign_them(user, pattern):
+def test_gate_refuses_to_resume_or_sign_if_its_results_were_altered(user, pattern):
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key"], check=True)
     user.define(1, "held: 100%")
     assert user("gate", "g.yaml", "--sign", "key") == 0

@@ -122,7 +122,7 @@ def test_errors_are_reported_with_line_and_column(read, text, place, message):
     assert (first.line, first.column) == place
 
 
-def test_unchecked_never_predicate_and_faultless_scenario_cause_warnings(read):
+def test_gate_warns_if_a_scenario_injects_no_fault_or_omits_a_predicate_of_the_never_rule(read):
     found = read(gate("[{file: split.yaml}, {file: plain.yaml}]", "pass: {never: no_conflict}"))
     assert found.warnings == [
         "'never' predicate 'no_conflict' is not checked by plain",

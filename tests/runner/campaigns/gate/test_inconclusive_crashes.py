@@ -84,7 +84,7 @@ def test_an_unreadable_journal_blocks_the_launch_even_if_inconclusive_trials_are
     ("journal", "answer"),
     [("", "launch"), ('{"t"', "launch"), ('RUN{"t": 1, "ev', "launch"), ("RUN\0\nRUN", "cannot tell")],
 )
-def test_a_killed_runners_journal_blocks_the_launch_if_corrupt_before_its_last_line(
+def test_journal_of_a_killed_runner_blocks_the_launch_only_if_corrupt_before_its_last_line(
     tmp_path, journal, answer
 ):
     (tmp_path / "journal.jsonl").write_text(journal.replace("RUN", json.dumps({"t": 0, **RUN}) + "\n"))

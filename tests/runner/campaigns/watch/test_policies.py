@@ -111,7 +111,7 @@ def test_unhealthy_time_consumes_the_error_budget_but_unobserved_time_does_not()
     assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
 
 
-def test_retention_drops_health_check_journals_first_and_then_the_oldest():
+def test_retention_drops_health_check_journals_before_the_oldest_trial_journals():
     runs = [StoredRun(f"r{n}", 40, NOON + timedelta(days=n), is_idle=n == 3) for n in range(5)]
     now = NOON + timedelta(days=5)
     assert Retention(most_bytes=200).to_drop(runs, now) == []

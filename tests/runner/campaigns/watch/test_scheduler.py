@@ -116,7 +116,7 @@ def test_exhausted_error_budget_stops_watch_even_after_a_restart(run):
     assert run(["held"], now=testnet.now + timedelta(days=1), budgets=budgets)[1].began
 
 
-def test_faults_are_suspended_while_unhealthy_and_both_transitions_are_logged(run):
+def test_watch_suspends_faults_on_an_unhealthy_network_and_logs_the_pause_and_the_resume(run):
     _, testnet, notes = run(["held", "unwell", "gone", "held", "held"])
     pauses = [
         (b - a).total_seconds() - TOOK_S for a, b in zip(testnet.began, testnet.began[1:], strict=False)
@@ -180,7 +180,7 @@ def test_full_runner_disk_is_not_blamed_on_the_network(run, tmp_path, monkeypatc
     assert (len(began), outcomes(tmp_path)) == (tried, ["held"])
 
 
-def test_old_failed_health_checks_keep_only_their_history_line(run, tmp_path):
+def test_retention_deletes_the_folders_of_old_failed_health_checks_but_keeps_their_history(run, tmp_path):
     run(["held", *["unwell"] * 20, "held"], kept=Retention(most_bytes=250_000))
     assert len(outcomes(tmp_path)) == 22
     assert len(list((tmp_path / "watch" / "trials").iterdir())) < 8

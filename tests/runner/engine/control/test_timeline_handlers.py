@@ -88,7 +88,7 @@ def test_externally_controlled_run_begins_and_finishes_on_request(monkeypatch, t
         assert run.when("heal") == [pytest.approx(50.0, abs=0.1)]
 
 
-def test_leaving_client_cancels_only_its_own_steps(monkeypatch, tmp_path):
+def test_leave_request_cancels_only_the_steps_that_the_same_client_injected(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[{**SPLIT, "at": "12s", "for": "20s"}]) as run:
         run.ask(5.0, "begin", whose="me")
         run.ask(6.0, "inject", step={**CUT, "at": "1s"}, since_s=5.0, whose="me")

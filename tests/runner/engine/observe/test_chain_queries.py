@@ -29,7 +29,7 @@ def test_pre_fault_block_is_not_queried_until_a_wiped_node_has_caught_up():
     assert chains.run(21).reported("n2", "confirmed") == [[6, "main6"]]
 
 
-def test_prefix_intact_expectation_keeps_re_reading_pre_fault_blocks():
+def test_pre_fault_blocks_are_reread_repeatedly_if_the_scenario_expects_an_intact_prefix():
     chains = with_fault(expect=[{"always": "prefix_intact"}]).run(30)
     assert [6, "main6"] in chains.reported("n1", "confirmed", 28)
 

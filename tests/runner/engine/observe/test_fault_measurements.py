@@ -92,7 +92,7 @@ class Run:
         return [f for e, f in self.journal if e == name]
 
 
-def test_links_are_measured_before_a_fault_at_its_start_and_end_and_after_it():
+def test_links_are_measured_once_before_twice_during_and_once_after_a_fault():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "10s", "8s"))
     run.play(9.0)
     (base,) = run.requests("measure")
@@ -172,7 +172,7 @@ def test_fault_active_at_the_end_of_a_run_is_measured_after_the_final_heal():
     assert last["over"] <= 2.5
 
 
-def test_resource_usage_is_sampled_once_before_twice_during_and_twice_after():
+def test_resource_usage_is_sampled_once_before_twice_during_and_twice_after_a_fault():
     run = Run(step("slow", "starve", {"of": "n1", "cpu": "20%"}, "10s", "8s"))
     seen = []
     for until in (9.0, 11.0, 17.0, 18.0, 18.6, 25.0):
@@ -242,7 +242,7 @@ def test_only_measurements_relevant_to_the_faults_are_requested():
     assert {do for do, _ in run.fleet.asked} == {"streams", "processes"}
 
 
-def test_connections_across_a_cut_are_sampled_during_it_and_journalled_once():
+def test_connections_across_a_cut_are_sampled_while_the_cut_is_active_and_journalled_once():
     run = Run(step("split", "cut", {"between": ["n1", "n2"]}, "5s", "5s"))
     run.fleet.streams = [["n1", "n2", "4000>5000", 7]]
     run.play(5.3)

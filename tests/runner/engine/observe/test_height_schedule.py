@@ -17,7 +17,7 @@ def test_node_is_not_queried_for_heights_it_has_reported_or_not_reached():
     assert CommonHeights().choose({}, {}) == {}
 
 
-def test_fast_chain_keeps_a_recent_common_height_despite_a_lagging_node():
+def test_common_height_stays_recent_on_a_fast_chain_despite_a_lagging_node():
     rng = random.Random(4)
     common = CommonHeights()
     tips = {"a": 1000, "b": 1000, "c": 1000, "slow": 10}

@@ -63,7 +63,7 @@ def test_nodes_are_queried_for_a_common_height_after_a_sample(observed):
     assert (do, fields["of"]) == ("heights", {"n1/1": 5, "n2/1": 5})
 
 
-def test_slow_monitor_is_tolerated_but_a_lost_one_ends_the_run(observed):
+def test_sampling_tolerates_a_slow_monitor_but_fails_if_the_monitor_is_lost(observed):
     observed[1].link.fails = "late"
     assert sample(*observed)
     observed[1].link.fails = "lost"
@@ -80,7 +80,7 @@ def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
     assert after_restart["fetch"][0]["headers"] != first
 
 
-def test_query_parameter_is_updated_when_its_slowly_polled_fact_changes(tmp_path):
+def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_its_fact(tmp_path):
     asks = [
         {"http": "/", "ports": {"r": 1}, "facts": {"height": "h"}},
         {"http": "/epoch", "ports": {"r": 1}, "every": "10s", "facts": {"epoch": "e"}},

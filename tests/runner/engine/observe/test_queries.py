@@ -38,7 +38,7 @@ def test_group_can_define_its_own_queries():
     assert second == {"key": "b2/1", "node": "b2", "port": 2, "path": "/p", "every": 5.0}
 
 
-def test_query_uses_the_groups_port_of_the_same_name():
+def test_named_port_of_a_query_resolves_to_the_port_that_the_group_declares():
     assert queries_for(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
 
 

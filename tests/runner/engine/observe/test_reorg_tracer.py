@@ -52,9 +52,7 @@ def traced_depth(samples, chain):
     ],
     ids=["same height", "shorter chain", "longer chain"],
 )
-def test_ancestor_search_continues_past_a_block_that_was_first_read_after_the_replaced_block(
-    reorg, block_5, bounds
-):
+def test_ancestor_search_skips_a_block_that_was_first_read_after_the_replaced_block(reorg, block_5, bounds):
     # The node skips height 6, so the block that is read there later may be on the new chain already.
     before = [
         ((4, "b4"), []),
@@ -68,7 +66,7 @@ def test_ancestor_search_continues_past_a_block_that_was_first_read_after_the_re
     assert traced_depth(before + reorg, chain) == bounds
 
 
-def test_reorg_above_a_running_ancestor_search_is_traced_after_that_search():
+def test_reorg_at_a_greater_height_is_traced_after_the_current_ancestor_search_ends():
     tracer = ReorgTracer()
     for t, tip in enumerate([(4, "a"), (5, "old"), (5, "b"), (6, "c"), (7, "old"), (8, "e")]):
         tracer.saw_tip(tip, t)

@@ -78,7 +78,7 @@ def test_response_that_differs_only_in_its_clock_writes_no_delta(sampler):
     assert take(sampler, sample({}), t=62.0)["nodes"]["n2"]["facts"]["finalized"] == [2, "b"]
 
 
-def test_finalized_points_are_written_once_each_even_if_several_came_between_samples(sampler):
+def test_each_finalized_block_is_journalled_once_even_if_several_arrive_between_samples(sampler):
     take(sampler, sample({"n1": status(3, ((1, "a"), (2, "b")))}))
     out = take(sampler, sample({"n1": status(5, ((1, "a"), (2, "b"), (3, "c"), (4, "d")))}))
     assert out["nodes"]["n1"]["points"] == {"finalized": [[3, "c"], [4, "d"]]}
@@ -198,7 +198,7 @@ def test_rpc_error_with_status_200_or_500_clears_earlier_facts():
         assert "error -28: Loading block index" in out["why"]
 
 
-def test_first_query_decides_responsiveness_and_others_affect_only_their_facts():
+def test_only_the_first_query_of_a_node_decides_whether_the_node_is_responsive():
     sampler = node_queries(STATUS, PEERS)
     take(sampler, sample_of([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
     out = take(sampler, sample_of([True, "timeout"]))["nodes"]["n1"]
@@ -338,7 +338,7 @@ FAST = {"http": "/", "facts": {"ok": "ok"}}
 SLOW = {"http": "/root", "every": "15s", "facts": {"root": "root"}}
 
 
-def test_rarely_polled_facts_and_those_derived_from_them_carry_their_event_time():
+def test_sample_records_the_observation_time_of_rarely_polled_facts_and_their_derived_facts():
     sampler = observing(FAST, SLOW, {"facts": {"both": "ok && root == 'a'", "bad": "!ok"}})
     first = take(sampler, sample_of([True, True], n1={"ok": True}, n1_1={"root": "a"}))
     assert first["nodes"]["n1"]["observed"] == {"root": 1.0, "both": 1.0}

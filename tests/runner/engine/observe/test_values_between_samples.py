@@ -134,38 +134,38 @@ def state(differs, rewritten=lambda height, now: False):
     return lambda node, h, now: f"{node == 'n2' and differs(h, now)}-{rewritten(h, now)}-{h}"
 
 
-def test_agree_is_violated_if_only_one_node_rewrites_an_old_hash():
+def test_agree_predicate_is_violated_if_only_one_node_rewrites_an_old_hash():
     assert compared(range(12), state(lambda h, now: h == 6 and now >= 10)) == "violated"
 
 
-def test_agree_holds_if_all_nodes_rewrite_the_same_old_hash():
+def test_agree_predicate_holds_if_all_nodes_rewrite_the_same_old_hash():
     assert compared(range(12), state(lambda h, now: False, lambda h, now: h == 6 and now >= 10)) == "held"
 
 
-def test_hash_mismatch_violates_agree_even_if_the_node_omits_the_next_height():
+def test_hash_mismatch_violates_agreement_even_if_the_node_omits_the_next_height():
     differing = state(lambda h, now: h == 4)
     assert compared(range(10), lambda n, h, now: (n, h) != ("n2", 5) and differing(n, h, now)) == "violated"
 
 
-def test_hash_mismatch_that_is_still_listed_violates_agree_after_a_later_reorg():
+def test_agreement_stays_violated_after_a_reorg_if_the_node_still_lists_a_mismatched_hash():
     assert compared(range(9), state(lambda h, now: h == 1, lambda h, now: h == 6 and now >= 7)) == "violated"
 
 
-def test_agree_stays_violated_if_a_block_replay_repeats_the_hash_mismatch():
+def test_agree_predicate_stays_violated_if_a_block_replay_repeats_the_hash_mismatch():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4)) == "violated"
 
 
-def test_agree_holds_if_a_block_replay_repairs_the_hash_mismatch():
+def test_agree_predicate_holds_if_a_block_replay_repairs_the_hash_mismatch():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4 and now < 8)) == "held"
 
 
-def test_agree_is_unknown_after_a_shallow_reorg_if_an_older_mismatch_is_no_longer_listed():
+def test_agree_predicate_is_unknown_after_a_shallow_reorg_if_an_older_mismatch_is_no_longer_listed():
     hashes = state(lambda h, now: h == 2, lambda h, now: h == 14 and now >= 15)
     assert compared(range(17), hashes) == "unknown"
 
 
 @pytest.mark.parametrize(("differing", "expected"), [("", "held"), ("a2", "violated"), ("b1", "violated")])
-def test_agree_compares_hashes_below_the_tip_within_each_layer(differing, expected):
+def test_agree_predicate_compares_hashes_below_the_tip_within_each_layer(differing, expected):
     query = {"http": "/", "ports": {"api": 80}, "facts": {"state": {"each": "all", "point": ["n", "hash"]}}}
     groups = [
         {"group": g, "names": g, "count": 2, "run": ["x"], "observe": query | {"layer": g}} for g in "ab"

@@ -62,7 +62,7 @@ def test_violation_after_a_failed_activity_is_inconclusive():
     assert "'drain'" in verdict.expectations[0].reason
 
 
-def test_after_window_starts_when_the_activity_ends():
+def test_recovery_window_opens_when_the_activity_ends():
     def apart_until_15(t):
         return apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
 
@@ -79,7 +79,7 @@ def test_end_time_is_taken_from_the_activity_event():
     assert fault(journal.add("activity", 14.8, **fields), after)[1].verdict == "held"
 
 
-def test_after_expectation_is_unknown_if_the_activity_never_ended():
+def test_recovery_expectation_is_unknown_if_the_activity_never_ended():
     _, verdict = fault(drained(), expect("after", "connected", of="drain", within="1s", hold="2s"))
     assert verdict.expectations[0].verdict == "unknown"
     assert "before 'drain' had ended" in verdict.expectations[0].reason
@@ -91,7 +91,7 @@ def test_failed_rollback_does_not_count_as_a_failed_occurrence():
     assert fault(journal)[1].verdict == "held"
 
 
-def test_after_expectation_is_not_pending_while_the_activity_runs():
+def test_recovery_expectation_is_not_pending_while_the_activity_runs():
     after = expect("after", "connected", of="drain", within="5s", hold="2s")
     watch = LiveJudge(scenario(after, steps=("drain",)))
     seen = {}

@@ -111,7 +111,7 @@ def test_block_of_a_port_that_was_never_reachable_is_unverified(never):
     assert found.reason == UNSEEN
 
 
-def test_probe_started_with_the_fault_verifies_it_by_passing_after_the_heal():
+def test_port_block_without_baseline_probes_is_verified_if_probes_pass_after_the_heal():
     """A triggered fault is not known in advance, so its probes cannot start earlier."""
     journal = closed()
     for since, through in ((10.1, False), (20.06, True)):

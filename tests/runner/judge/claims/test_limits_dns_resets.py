@@ -148,7 +148,7 @@ def test_disk_limit_is_judged_by_the_write_speed_an_application_sees():
         (disk(True, "there is too little room"), "was not measured: there is too little room"),
     ],
 )
-def test_disk_limit_is_unverified_if_the_disk_is_slow_without_it(without, why):
+def test_disk_limit_is_unverified_if_the_disk_was_already_slow(without, why):
     found, verdict = fault(starved((7.0, without), (12.0, SLOW), (20.5, without), disk_bytes_s=MIB))
     assert (found.effective, found.healed, verdict.exit_code) == (None, None, 3)
     assert why in found.reason
@@ -177,7 +177,7 @@ def test_disk_heal_requires_a_removed_kernel_limit_and_restored_throughput():
     assert fault(starved((7.0, FAST), (12.0, gone), (20.5, FAST), disk_bytes_s=MIB))[0].effective is False
 
 
-def test_stricter_disk_limit_is_healed_when_throughput_reaches_the_other_limit():
+def test_stricter_of_two_disk_limits_is_healed_when_throughput_reaches_the_remaining_limit():
     journal = starved((7.0, FAST), (12.0, SLOW), disk_bytes_s=MIB)
     journal.model(20.0, {"limits": {"n1": {"disk_bytes_s": 4 * MIB // 3}}})
     journal.add("usage_check", 20.5, nodes={"n1": {"at": 20.5, **disk(True, bytes_s=int(1.3 * MIB))}})

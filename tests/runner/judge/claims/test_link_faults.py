@@ -52,7 +52,7 @@ def shaped(during, after=None, before=None, *, start=10.0, end=20.0, journal=Non
     return journal
 
 
-def test_loss_is_verified_if_the_confidence_interval_includes_it_but_not_zero():
+def test_loss_is_verified_if_the_confidence_interval_includes_the_configured_rate_but_not_zero():
     found, verdict = fault(shaped(figures(received=281), figures(), loss=0.3))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     piece = found.evidence[0]
@@ -173,7 +173,7 @@ def test_delay_tolerance_widens_on_a_busy_host():
     assert fault(shaped(off, figures(), late_s=0.02, delay_s=0.1))[0].effective is True
 
 
-def test_delay_below_tolerance_is_verified_if_nearer_to_target_than_baseline():
+def test_tiny_delay_is_verified_if_latency_is_nearer_to_the_target_than_to_the_baseline():
     assert fault(shaped(figures(median=0.0012, p90=0.0013), figures(), delay_s=0.001))[0].effective is True
     found, _ = fault(shaped(figures(), figures(), delay_s=0.001))
     assert found.effective is None
@@ -270,7 +270,7 @@ def test_expected_loss_combines_the_base_link_loss_and_the_fault():
     assert found.evidence[0].expected == "37%"
 
 
-def test_link_effects_of_another_fault_are_not_judged():
+def test_loss_fault_is_verified_even_if_an_overlapping_delay_fault_has_no_effect():
     """The missing delay counts against the other fault only."""
     journal = healthy_journal().step("bad", "link", 10.0, 20.0, claims=("shaped",))
     journal.model(9.0, links(delay_s=0.1)).model(10.0, links(delay_s=0.1, loss=0.3)).model(20.0, {})
@@ -301,7 +301,7 @@ def test_measurement_extending_beyond_the_fault_interval_is_ignored():
     assert fault(journal)[0].effective is None
 
 
-def test_measurement_for_another_occurrence_is_ignored():
+def test_occurrence_is_not_verified_by_the_measurement_of_a_different_occurrence():
     journal = shaped(None, loss=0.3)
     check(journal, 12.0, 14.0, trial="other", n1_n3=figures(received=281))
     assert fault(journal)[0].effective is None

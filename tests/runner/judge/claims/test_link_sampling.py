@@ -64,7 +64,7 @@ def test_pairs_on_different_hosts_are_not_measured():
     assert chosen_pairs(halves(), halves(), 1, lambda a, b: False) == []
 
 
-def test_pairs_are_sampled_up_to_a_cap_when_link_conditions_are_many():
+def test_number_of_measured_pairs_is_capped_if_many_links_have_different_conditions():
     own = NetworkModel(NAMES)
     for i, name in enumerate(NAMES):
         own = own.with_link([name], NAMES, LinkCondition(delay_s=0.01 * (i + 1)))
@@ -94,7 +94,7 @@ def test_measurement_requests_fit_the_phase_duration_and_packet_limits(condition
         assert one.within_s > one.over_s + one.wait_s
 
 
-def test_long_phase_measures_every_pair_with_400_packets():
+def test_every_pair_is_measured_with_400_packets_in_a_long_phase():
     conditions = {("n1", "n11"): SLOW, ("n2", "n12"): LinkCondition(rate_bit_s=1e6)}
     planned = requests(conditions, float("inf"), one_host)
     assert [(r.pairs, r.count, r.rate) for r in planned] == [

@@ -92,7 +92,7 @@ def test_tcp_flow_is_a_bypass_if_the_nodes_use_no_known_address_or_the_client_po
     assert not is_bypassed(tcp([(900, 50)] * 2, [(40, 70)] * 2, {}))
 
 
-def test_an_idle_connection_does_not_hide_another_with_the_same_ports():
+def test_bypass_is_detected_even_if_an_idle_connection_has_the_same_ports():
     replies = tcp(BUSY, [(600, 1100), (950, 2300), (1400, 3050)], {})
     for reply in replies:
         reply["unidentified"].append(["b", "in", 4001, 4001, "cc", 9000, 9000])

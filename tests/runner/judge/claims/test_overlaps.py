@@ -43,7 +43,7 @@ def fault(journal, name="up"):
 
 @pytest.mark.parametrize("wipe", [kill, restart])
 @pytest.mark.parametrize("at", [10.0, 11.0])
-def test_a_start_after_a_wipe_does_not_verify_an_upgrade(wipe, at):
+def test_upgrade_is_unverified_if_the_node_is_wiped_before_it_starts_the_new_version(wipe, at):
     found, verdict = fault(wipe(upgraded(13.0), at))
     assert (found.effective, verdict) == (None, "inconclusive")
     assert found.reason == (
@@ -73,7 +73,7 @@ def test_a_wipe_that_began_before_the_upgrade_is_not_an_overlap():
 
 
 @pytest.mark.parametrize("end", [11.0, None])
-def test_a_start_after_the_next_upgrade_does_not_verify_an_upgrade(end):
+def test_upgrade_is_unverified_if_the_next_upgrade_is_due_before_the_node_starts(end):
     found, _ = fault(upgraded(13.0, end=end).model(11.0, {"versions": {"n1": "v3"}}).model(12.0, V2))
     assert found.effective is None
     assert found.reason == (

@@ -76,7 +76,7 @@ def test_node_restarted_before_the_planned_heal_counts_as_healed():
 
 
 @pytest.mark.parametrize(("stopped_until", "healed"), [(18.0, True), (30.0, False)])
-def test_node_resumed_by_an_expired_lease_is_healed_if_it_runs(stopped_until, healed):
+def test_pause_counts_as_healed_if_the_node_runs_again_after_the_lease_expires(stopped_until, healed):
     def process_state(t, node):
         return "stopped" if node == "n1" and 10 < t < stopped_until else "running"
 
@@ -151,7 +151,7 @@ def upgraded(**world) -> Journal:
     return journal.add("started", 20.3, node="n1", pid=5, why="upgrade", version="v1")
 
 
-def test_upgrade_requires_a_new_process_that_keeps_running():
+def test_upgrade_is_verified_only_by_a_new_process_that_keeps_running():
     assert (fault(upgraded())[0].effective, fault(upgraded())[0].healed) == (True, True)
     same = fault(upgraded(born=lambda t, n: 0.5))[0]
     assert (same.effective, "an old process, started at -4.50 s, was still running" in same.reason) == (

@@ -43,7 +43,7 @@ def fault(journal, name="up"):
     return next(f for f in verdict.faults if f.name == name), verdict
 
 
-def test_starts_with_the_new_and_old_version_verify_upgrade_and_rollback():
+def test_upgrade_and_rollback_are_verified_when_the_node_starts_with_each_version():
     found, verdict = fault(started(started(upgraded(), 10.3, "v2"), 20.4, "v1"))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert [(e.what, e.expected, e.seen) for e in found.evidence] == [("programs", "v2", "n1: started as v2")]
@@ -110,7 +110,7 @@ def test_stale_version_is_also_detected_from_a_journal_on_disk(tmp_path):
     assert found == judge(scenario(), made.events())
 
 
-def test_node_with_its_own_version_naming_must_report_a_changed_version():
+def test_upgrade_is_verified_by_any_version_change_if_the_node_uses_its_own_version_names():
     def trial(now):
         world = world_with_versions((0.0, "0.38.2"), (10.8, now), (20.8, "0.38.2"))
         return fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))[0]
@@ -126,7 +126,7 @@ def test_node_already_on_the_target_version_needs_no_restart():
     assert found.intervals[0].leaked_s == 0
 
 
-def test_node_kept_down_by_another_fault_is_excluded_from_verification():
+def test_upgrade_verification_skips_a_node_that_an_overlapping_kill_keeps_down():
     state = {"versions": {"n1": "v2", "n2": "v2"}}
     down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": False}}}
     journal = Journal(World(list(N)), until=30)
@@ -204,7 +204,7 @@ def test_node_that_left_permanently_is_excluded_from_after_expectations():
     assert "n2" not in next(e for e in verdict.expectations if e.name == "after churn").nodes
 
 
-def test_during_window_spans_the_whole_churn_step():
+def test_window_of_a_during_expectation_spans_the_whole_churn_step():
     index = JournalIndex()
     for event in churned().events():
         index.feed(event)

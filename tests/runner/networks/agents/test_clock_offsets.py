@@ -34,7 +34,7 @@ def test_reported_error_bound_covers_the_actual_offset_error(ahead, ppm, trips, 
     assert offset.to_host(offset.to_runner(7.0)) == pytest.approx(7.0, abs=1e-6)
 
 
-def test_offset_uses_the_shortest_round_trip_until_it_is_too_old():
+def test_offset_comes_from_the_shortest_round_trip_unless_that_measurement_is_too_old():
     offset = ClockOffset()
     offset.exchange(0.0, 0.001, {**HELLO, "now": 50.0005})
     offset.exchange(10.0, 10.4, {**HELLO, "now": 61.0})
@@ -84,7 +84,7 @@ def test_per_node_timestamps_in_a_reply_are_converted():
     assert convert_reply("members", {"at": [{"pid": 3}]}, lambda t: -t) == {"at": [{"pid": 3}]}
 
 
-def test_state_conversion_changes_only_clock_fault_timestamps():
+def test_converting_a_state_between_host_clocks_shifts_only_the_timestamps_of_clock_faults():
     clock = {"offset_s": 3.0, "drifts": [[10.0, 50.0]], "strobes": [[20.0, 1.0, 2.0]], "frozen_since": 30.0}
     state = {"clocks": {"n1": clock, "n2": {**clock, "frozen_since": None}}, "status": {"n1": {"is": "down"}}}
     out = moved_state(state, lambda t: t + 1)

@@ -39,7 +39,7 @@ def test_cut_during_a_sender_stall_is_dated_to_the_next_heartbeat_sent():
     assert transitions(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
 
 
-def test_loss_on_a_pair_with_no_heartbeat_yet_is_dated_by_the_receiver():
+def test_loss_is_dated_by_the_receiver_if_the_pair_has_had_no_heartbeat_yet():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 1.0)
     heartbeats.beat("east", beat(False, None, at=2.25))

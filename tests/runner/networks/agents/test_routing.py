@@ -35,7 +35,7 @@ def test_each_host_receives_requests_only_for_its_own_nodes():
     assert routed("tail", "west", files={"a": "x", "c": "y"}) == {"files": {"c": "y"}}
 
 
-def test_address_shared_by_several_hosts_is_dropped_if_a_node_has_another():
+def test_address_shared_by_several_hosts_is_dropped_if_the_node_has_a_unique_address():
     bridge = "172.17.0.1"
     given = {"a": ["10.0.0.1", bridge], "b": ["10.0.0.1", bridge], "c": ["10.0.0.2", bridge], "d": [bridge]}
     own = own_addresses(given, HOSTS.__getitem__)

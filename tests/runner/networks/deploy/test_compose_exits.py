@@ -53,7 +53,7 @@ def test_replayed_exit_event_is_recorded_only_once(project, name, kind):
     assert project.finish(container(name, "exited", code=3)) == [(name, kind, 3)]
 
 
-def test_node_exits_successful_exits_and_non_event_output_are_not_recorded(project):
+def test_recorder_ignores_node_exits_successful_exits_and_output_that_is_not_an_event(project):
     project.die("node", 2)
     project.die("migrate", 0)
     project.recorder.read(b"unexpected EOF")

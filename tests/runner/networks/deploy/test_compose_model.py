@@ -152,7 +152,7 @@ def test_sidecar_is_attached_to_the_first_replica_when_replicas_become_separate_
         ({}, {"network_mode": "service:a"}, None),
     ],
 )
-def test_service_is_a_task_if_awaited_to_complete_or_if_restart_is_no_and_it_has_no_ports(
+def test_service_is_a_task_if_its_completion_is_awaited_or_it_has_no_ports_and_never_restarts(
     service, other, is_task
 ):
     assert tasks({"services": {"a": service, "b": other}}).get("a") is is_task

@@ -57,7 +57,7 @@ def test_killing_a_majority_is_rejected_unless_limits_allow_it():
     assert refused(step("k", "kill", "n1", "1s", "5s"), stakes=[10] + [1] * 8)
 
 
-def test_kill_that_loses_the_quorum_warns():
+def test_validation_warns_if_a_kill_leaves_no_quorum():
     message = "k: the running nodes have no quorum during this fault (stake: 6 of 9)"
     kill = step("k", "kill", {"pick": "f+1"}, "10s", "5s")
     assert message in plan(kill).warnings
@@ -66,7 +66,7 @@ def test_kill_that_loses_the_quorum_warns():
     assert not plan(step("k", "kill", {"pick": 3}, "10s", "5s"), quorum=0.5).warnings
 
 
-def test_fault_starting_inside_a_recovery_window_warns():
+def test_validation_warns_if_a_fault_starts_inside_a_recovery_window():
     after = expect("after", "split", CONNECTED, "15s", "3s", line=8)
     crash = step("crash", "kill", "n1", "end of split + 10s", "5s")
     [text] = plan(SPLIT, crash, expectations=[after]).warnings
@@ -79,7 +79,7 @@ def test_fault_starting_inside_a_recovery_window_warns():
         assert not plan(SPLIT, step("crash", "kill", "n1", at, "5s"), expectations=[after]).warnings
 
 
-def test_triggered_fault_activated_inside_a_recovery_window_warns():
+def test_validation_warns_if_a_fault_is_triggered_inside_a_recovery_window():
     one = plan(
         SPLIT,
         step("x", "kill", "n1", None, "5s", when=All(())),
@@ -148,13 +148,13 @@ def test_dependency_cycle_between_steps_is_rejected():
         ([step("x", "kill", "j1", "15s", "5s")], "its targets have not been started"),
     ],
 )
-def test_fault_without_effect_warns(steps, message):
+def test_validation_warns_if_a_fault_has_no_effect(steps, message):
     warnings = plan(SPLIT, *steps, waits=["j1"]).warnings
     assert len(warnings) == 1
     assert message in warnings[0]
 
 
-def test_fault_with_an_effect_does_not_warn():
+def test_validation_does_not_warn_if_every_fault_has_an_effect():
     others = [
         step("x", "cut", {"from": "split.a", "to": "split.b"}, "25s", "15s"),
         step("k", "kill", "n1", "12s", "9s"),
@@ -185,11 +185,11 @@ def test_fault_with_an_effect_does_not_warn():
         ),
     ],
 )
-def test_fault_too_short_to_verify_warns(one, message):
+def test_validation_warns_if_a_fault_is_too_short_to_verify(one, message):
     assert [message in w for w in plan(one).warnings] == [True]
 
 
-def test_fault_long_enough_to_verify_does_not_warn():
+def test_validation_does_not_warn_if_a_fault_is_long_enough_to_verify():
     assert plan(step("x", "cut", {"from": "n1", "to": "n2"}, "1s", "500ms")).warnings == ()
     assert plan(step("x", "kill", "n1", "1s", "300ms")).warnings == ()
     assert plan(step("x", "isolate", "n1", "1s", "9s", flap=("600ms", "300ms"))).warnings == ()
@@ -217,7 +217,7 @@ def test_fault_long_enough_to_verify_does_not_warn():
         ),
     ],
 )
-def test_unsatisfiable_expectation_warns(expectation, message):
+def test_validation_warns_about_an_unsatisfiable_expectation(expectation, message):
     warnings = plan(SPLIT, expectations=[expectation]).warnings
     assert [message in w for w in warnings] == [True], warnings
 
@@ -233,12 +233,12 @@ def test_unsatisfiable_expectation_warns(expectation, message):
         expect("during", "split", progress(), "20s", name="empty"),
     ],
 )
-def test_satisfiable_expectation_does_not_warn(expectation):
+def test_validation_does_not_warn_about_a_satisfiable_expectation(expectation):
     warnings = plan(SPLIT, expectations=[expectation]).warnings
     assert not [w for w in warnings if "expects" in w]
 
 
-def test_expecting_progress_from_nodes_without_a_quorum_warns():
+def test_validation_warns_if_progress_is_expected_from_nodes_without_a_quorum():
     lopsided = step("split", "partition", {"sides": {"small": "20%", "big": "rest"}}, "10s", "20s")
     fine = expect("during", "split", progress({"fact": "finalized", "of": "split.big"}), "2s")
     assert plan(lopsided, expectations=[fine]).warnings == ()
@@ -250,13 +250,13 @@ def test_expecting_progress_from_nodes_without_a_quorum_warns():
     assert plan(step("k", "kill", {"pick": "f"}, "10s", "5s"), expectations=[during]).warnings == ()
 
 
-def test_recovery_prevented_by_another_fault_warns():
+def test_validation_warns_if_an_overlapping_partition_outlasts_the_recovery_window():
     ring = step("long", "partition", "halves", "20s", "100s")
     warnings = plan(SPLIT, ring, expectations=[expect("after", "split", CONNECTED, "15s")]).warnings
     assert ["the network is split into 2 components from 30s to 120s (long)" in w for w in warnings] == [True]
 
 
-def test_recovery_possible_in_part_of_the_window_does_not_warn():
+def test_validation_does_not_warn_if_recovery_is_possible_in_part_of_the_window():
     long = step("long", "partition", "halves", "20s", "15s")
     assert plan(SPLIT, long, expectations=[expect("after", "split", CONNECTED, "15s")]).warnings == ()
 

@@ -21,7 +21,7 @@ expect: [{{always: {that}}}]
     ("that", "count"),
     [("pruned != height", 1), ("pruned == height", 1), ("pruned != 3", 0), ("role == leader", 0)],
 )
-def test_numeric_fact_name_as_the_right_operand_warns(that, count):
+def test_validation_warns_if_the_right_operand_is_the_name_of_a_numeric_fact(that, count):
     scenario = load(TEXT.format(that=that)).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
     assert len(list(unobserved_fact_warnings(plan))) == count

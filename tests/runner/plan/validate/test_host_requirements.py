@@ -161,7 +161,7 @@ def test_capability_not_reported_by_the_agent_counts_as_missing():
     assert "this machine cannot limit CPU: cgroup_cpu: not available" in problem.text
 
 
-def test_faulted_disks_lists_nodes_whose_disk_is_filled_or_throttled():
+def test_disk_counts_as_faulted_only_if_a_step_fills_or_throttles_it():
     def disks_of(*steps):
         return faulted_disks(plan(*steps, limits=FREE))
 

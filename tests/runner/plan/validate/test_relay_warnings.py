@@ -28,7 +28,7 @@ timeline: [STEP]
         ("{at: 1s, for: 5s, isolate: n1}", False),
     ],
 )
-def test_helper_that_bridges_the_sides_of_a_partition_warns(step, warns):
+def test_validation_warns_if_a_helper_bridges_the_sides_of_a_partition(step, warns):
     scenario = load(TEXT.replace("STEP", step), file="x.yaml").scenario
     warnings = make(scenario, describe_nodes(scenario.network), 1).warnings
     assert any("helper proxy" in warning for warning in warnings) == warns

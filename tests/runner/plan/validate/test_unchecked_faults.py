@@ -9,7 +9,7 @@ SPLIT = step("split", "partition", "halves", "10s", "5s")
 CRASH = step("crash", "kill", "n1", "40s", "5s")
 
 
-def test_scenario_without_expectations_warns_once():
+def test_validation_warns_once_if_the_scenario_has_no_expectations():
     (warning,) = all_warnings(plan(SPLIT, CRASH))
     assert warning.startswith("the scenario has no expectations")
 
@@ -28,14 +28,14 @@ def test_scenario_without_expectations_warns_once():
     ],
     ids=lambda value: getattr(value, "name", None),
 )
-def test_fault_not_covered_by_any_expectation_warns(expectation, mute):
+def test_validation_warns_about_a_fault_that_no_expectation_covers(expectation, mute):
     warnings = [
         w for w in all_warnings(plan(SPLIT, CRASH, expectations=[expectation])) if "no expectation" in w
     ]
     assert [w.partition(":")[0] for w in warnings] == mute
 
 
-def test_activity_without_an_expectation_does_not_warn():
+def test_validation_does_not_warn_about_an_activity_that_no_expectation_covers():
     activity = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
     expectation = expect("after", "split", CONNECTED, "5s")
     assert not [

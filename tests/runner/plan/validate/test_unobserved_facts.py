@@ -35,7 +35,7 @@ def warned(that, place="l"):
         ("{agree: {fact: height, per: hash}}", "the nodes of b are not queried for 'hash'"),
     ],
 )
-def test_expectation_on_an_unobserved_fact_warns(that, why):
+def test_validation_warns_if_an_expectation_uses_an_unobserved_fact(that, why):
     (one,) = warned(that)
     assert "cannot be evaluated" in one
     assert why in one
@@ -49,10 +49,10 @@ def test_expectation_on_an_unobserved_fact_warns(that, why):
         "{is: leader == 5, share: any}",
     ],
 )
-def test_expectation_on_an_observable_fact_does_not_warn(that):
+def test_validation_does_not_warn_if_an_expectation_uses_an_observable_fact(that):
     assert warned(that) == []
 
 
-def test_invalid_json_path_in_an_observer_warns():
+def test_validation_warns_about_an_invalid_json_path_in_an_observer():
     (one,) = warned("{progress: height}", place="'peers['")
     assert "'peers[' is neither a dotted JSON path nor valid JMESPath" in one
