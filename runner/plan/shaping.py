@@ -42,7 +42,7 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
         if item.use is None:
             assert item.between is not None
             sides = " and ".join(describe(side) for side in item.between)
-            count = len(
+            link_count = len(
                 {
                     (a, target)
                     for rule in rules
@@ -51,7 +51,7 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
                     if a != target
                 }
             )
-            yield f"between {sides}: {format_condition(item.condition())} one way ({count} links)"
+            yield f"between {sides}: {format_condition(item.condition())} one way ({link_count} links)"
             continue
         regions = region_sets()[item.use]
         zones = list(dict.fromkeys(node.zone for node in plan.nodes))
@@ -64,15 +64,18 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
 
 
 def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
-    """Count the directed links that are degraded in a phase, relative to the baseline."""
+    """Count the directed links that are degraded in a phase, relative to the baseline.
+
+    Links are counted by block, which is a group of nodes whose links have the same conditions.
+    """
     baseline = healthy_model(plan, phase.start_s)
     # A model's rules begin with the baseline's, so the remaining ones come from faults.
     if not any(
         isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(baseline.rules) :]
     ):
         return 0
-    blocks, shaped = phase.model.on_links(LinkCondition)
-    baseline_blocks, baseline_shaped = baseline.on_links(LinkCondition)
+    blocks, conditions = phase.model.on_links(LinkCondition)
+    baseline_blocks, baseline_conditions = baseline.on_links(LinkCondition)
     # Count the nodes in each intersection of a block of the phase with a block of the baseline.
     sizes = {
         (i, j): len(block & baseline_block)
@@ -87,8 +90,8 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
         size * (sizes[target] - (source == target))
         for source, size in sizes.items()
         for target in sizes
-        if shaped.get((source[0], target[0]), unshaped)
-        != baseline_shaped.get((source[1], target[1]), unshaped)
+        if conditions.get((source[0], target[0]), unshaped)
+        != baseline_conditions.get((source[1], target[1]), unshaped)
     )
 
 
@@ -96,8 +99,8 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
     """Warn about long delays, impairments too rare to measure, and very low memory limits."""
     yield from _long_delays(plan, predicted)
     for step in plan.scenario.timeline:
-        for name, text in IMPAIRMENTS.items():
-            rate = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
+        for field_name, text in IMPAIRMENTS.items():
+            rate = getattr(step.fault, field_name, None) if "shaped" in step.fault.claims() else None
             if rate is not None and 0 < rate.base < MIN_MEASURABLE_RATE:
                 caveat = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {text} rate of {rate} is very low: {caveat}"
@@ -134,22 +137,33 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
 
 
 def _max_delay_s(plan: Plan) -> float:
-    """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
-    full_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.baseline_links)
-    baseline_conditions = full_model.on_links(LinkCondition)[1].values()
-    added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
+    """Return an upper bound on any link's one-way delay, in seconds.
+
+    The bound is the slowest baseline link's delay and jitter, plus the delays of all faults, as if they all
+    applied to that link at once.
+    """
+    baseline_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.baseline_links)
+    # ``on_links`` returns (groups of nodes, link condition by pair of groups).
+    baseline_conditions = baseline_model.on_links(LinkCondition)[1].values()
+    total_fault_delay_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
     return (
         max((condition.delay_s + condition.jitter_s for condition in baseline_conditions), default=0.0)
-        + added_s
+        + total_fault_delay_s
     )
 
 
 def all_cut(plan: Plan, occurrence: PlannedOccurrence, at: float) -> bool:
     """Return whether other faults cut every link that this fault degrades at time ``at``."""
-    model, isolated = model_at(plan, at), model_at(plan, at, among=[occurrence])
+    full_model, fault_with_baseline = model_at(plan, at), model_at(plan, at, among=[occurrence])
     # Drop the baseline's rules, which come first, to leave only this fault's own.
-    own_model = NetworkModel(isolated.nodes, rules=isolated.rules[len(healthy_model(plan, at).rules) :])
-    blocks, shaped = own_model.on_links(LinkCondition)
-    return bool(shaped) and all(
-        model.is_cut(a, b) for i, j in shaped for a in blocks[i] for b in blocks[j] if a != b
+    fault_only = NetworkModel(
+        fault_with_baseline.nodes, rules=fault_with_baseline.rules[len(healthy_model(plan, at).rules) :]
+    )
+    blocks, shaped_block_pairs = fault_only.on_links(LinkCondition)
+    return bool(shaped_block_pairs) and all(
+        full_model.is_cut(source, target)
+        for i, j in shaped_block_pairs
+        for source in blocks[i]
+        for target in blocks[j]
+        if source != target
     )

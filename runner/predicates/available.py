@@ -80,16 +80,17 @@ class Available(Predicate, name="available", short="within"):
         if period.healthy:
             return self._examine_quorum(period, view)
         if period.slowed:
-            # Such a quorum promises nothing, but its outage must not pass as availability.
-            assumed = period._replace(healthy=period.slowed, connected=period.slowed)
-            if any(result.counterexample for result in self._examine_quorum(assumed, view)):
+            # A slowed quorum is not required to serve, but its outage must not pass as availability.
+            as_if_healthy = period._replace(healthy=period.slowed, connected=period.slowed)
+            if any(result.counterexample for result in self._examine_quorum(as_if_healthy, view)):
                 text = f"{names(period.slowed)} had an outage of more than {self.within}, {_SLOWED}"
                 return _gap(text, _SPARE_QUORUM)
         return Evidence(nodes={})
 
     def _examine_quorum(self, period: QuorumPeriod, view: View) -> list[Evidence]:
-        """Collect the evidence of each workload and of the fact, during a period with a quorum."""
-        # Count the period only from the start of the window or of its fault, whichever is earlier.
+        """Check for outages while ``period`` has a quorum: one result per workload, and one for ``fact``."""
+        # The quorum may be older than the window. Count an outage only from the opening of the window
+        # (``since``) or the start of its fault (``begun``, ignored if 0), whichever is earlier.
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         results = [self._served(load, period, view) for load in view.memory.loads.values()]
         results += [self._rose(self.fact, period, view)] if self.fact else []
@@ -121,11 +122,11 @@ class Available(Predicate, name="available", short="within"):
         start = max(period.start, load.started_at)
 
         # A response just after the period began may have been decided before it, so it does not count.
-        served_at = _last_served(load, streams, start + IN_FLIGHT_S, now)
-        outage_start = served_at or start
+        last_served_at = _last_served(load, streams, start + IN_FLIGHT_S, now)
+        outage_start = last_served_at or start
         if now - outage_start > within_s:
             return self._outage(load, period, (outage_start, now), view)
-        if served_at is None:
+        if last_served_at is None:
             # The period is too young for a violation, but the outage may have begun in earlier periods.
             long_outage_start = now - CHAINED * within_s
             is_long = (
@@ -133,14 +134,14 @@ class Available(Predicate, name="available", short="within"):
                 and _last_served(load, streams, long_outage_start, now) is None
             )
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
-        overdue_s = now - served_at - load.every
+        overdue_s = now - last_served_at - load.every
         if self._ends_undecided(period, overdue_s, view):
-            return self._waiting(f"{load.name}: nothing was acknowledged", served_at, view)
+            return self._waiting(f"{load.name}: nothing was acknowledged", last_served_at, view)
         if load.register:
-            # Reads alone are no service. A few failed writes show that writes were attempted.
-            written_at, failures = load.register.write_outage(period.connected, start, now)
-            if now - written_at > within_s and failures >= MIN_FAILURES:
-                return self._outage(load, period, (written_at, now), view)
+            # Reads alone do not count as service. A few failed writes show that writes were attempted.
+            last_written_at, failed_writes = load.register.write_outage(period.connected, start, now)
+            if now - last_written_at > within_s and failed_writes >= MIN_FAILURES:
+                return self._outage(load, period, (last_written_at, now), view)
         return self._met(f"{load.name} was served", (), view)
 
     def _outage(
@@ -276,10 +277,10 @@ class Available(Predicate, name="available", short="within"):
 
 def _last_served(load: WorkloadHistory, streams: Sequence[Stream], start: float, end: float) -> float | None:
     """Return the end of the last time slot between two times in which an acknowledgement arrived, if any."""
-    first, last = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (start, end))
+    start_slot, end_slot = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (start, end))
     # ``served`` has one byte per slot, which is 1 if an acknowledgement arrived in that slot.
-    slot = max(stream.served.rfind(1, first, last) for stream in streams)
-    return None if slot < 0 else load.started_at + (slot + 1) * SLOT_S
+    served_slot = max(stream.served.rfind(1, start_slot, end_slot) for stream in streams)
+    return None if served_slot < 0 else load.started_at + (served_slot + 1) * SLOT_S
 
 
 def _was_healthy(view: View, start: float) -> bool:

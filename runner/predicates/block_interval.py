@@ -78,10 +78,9 @@ class IntervalEstimator:
         return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
 
     def freeze(self, now: float) -> None:
-        """Freeze the block interval estimate (``learned``), if it is reliable, so that faults cannot change
-        it.
+        """Keep the current block interval estimate, if it is reliable, so that faults cannot change it.
 
-        If no fault has begun yet (``disturbed``), also save the gaps between blocks so far for
+        If no fault has begun yet (``disturbed`` is false), also save the gaps between blocks so far for
         ``longest_gap_s``, and clear its cached result.
         """
         if self.learned is None and self.is_established(now):
@@ -136,12 +135,14 @@ class IntervalEstimator:
                 return None
         # Average the gaps that are close to the median. Before the faults, the median is weighted by length,
         # so that bursts do not shorten it. Under faults, that would favour the pauses that they cause.
-        typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
-        similar = [
-            (length, gain) for length, gain in gaps if typical / SIMILAR <= length <= typical * SIMILAR
+        median_gap_s = median_high(lengths) if self.disturbed else _weighted_median(lengths)
+        gaps_near_median = [
+            (length, gain)
+            for length, gain in gaps
+            if median_gap_s / SIMILAR <= length <= median_gap_s * SIMILAR
         ]
-        total_s = sum(length for length, _ in similar)
-        return Interval(total_s / len(similar), total_s / sum(gain for _, gain in similar))
+        total_s = sum(length for length, _ in gaps_near_median)
+        return Interval(total_s / len(gaps_near_median), total_s / sum(gain for _, gain in gaps_near_median))
 
 
 def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:

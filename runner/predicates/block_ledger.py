@@ -87,9 +87,7 @@ class Ledger:
         self._fresh.clear()
 
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
-        """Record a node's new blocks, including ``tip``, as (height, hash). Return the blocks replaced, if
-        any.
-        """
+        """Record a node's new (height, hash) blocks, including ``tip``. Return any replaced blocks."""
         self.flush()
         old_tip = self.tip.get(node)
         self._sides.pop(node, None)  # the cached ID of the node's side of the recent forks
@@ -129,9 +127,7 @@ class Ledger:
                 yield node, replaced
 
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
-        """Return whether none of the nodes has reported the heights in ``points`` yet, and the blocks add no
-        fork below the tip.
-        """
+        """Return whether the blocks' heights are new to all these nodes, and add no fork below the tip."""
         for height, digest in points:
             by_hash = self.reports.get(height)
             if not by_hash:
@@ -255,8 +251,8 @@ class Ledger:
             reporters = by_hash[digest] = {}
             if len(by_hash) == 2:
                 self.forked.append(height)
-                first = next(iter(by_hash))
-                self._take_side(by_hash[first], height, first)
+                first_hash = next(iter(by_hash))
+                self._take_side(by_hash[first_hash], height, first_hash)
         return reporters
 
     def _add(self, t: float, node: str, points: Iterable[Point]) -> list[tuple[int, str, str]]:
@@ -406,9 +402,9 @@ class Ledger:
         for height in sorted(fork_height for fork_height in self.forked if fork_height in chain):
             for digest in sorted(self.reports[height].keys() - {chain[height]}):
                 reporters = (
-                    other for other in self.reports[height][digest] if other in among and other in self.tip
+                    peer for peer in self.reports[height][digest] if peer in among and peer in self.tip
                 )
-                if rivals := [other for other in reporters if self.chain[other].get(height) == digest]:
+                if rivals := [peer for peer in reporters if self.chain[peer].get(height) == digest]:
                     return self._shorter_branch(node, rivals, height)
         return Depth()
 

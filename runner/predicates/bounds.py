@@ -93,15 +93,17 @@ def _between_samples(
     previous_sample_t, _ = view.memory.last_two_sample_times
     if view.phase not in ("during", "always") or previous_sample_t < view.span_start:
         return {}
-    failure = Observed.MATCH if view.negated else Observed.MISMATCH
+    failing_outcome = Observed.MATCH if view.negated else Observed.MISMATCH
     results = {}
     for node in (node for node in nodes if node in view.memory.logged):
-        values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
+        values = (
+            line_facts[bound.fact] for line_facts in view.memory.logged[node] if bound.fact in line_facts
+        )
         # A bound without an operator, such as ``synced``, applies only to booleans.
         comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
         for value in comparable:
             (outcome, text), distance = examine_value(view, bound, value)
-            if outcome is failure:
+            if outcome is failing_outcome:
                 results[node] = (outcome, text), distance
                 break
     return results
@@ -118,12 +120,16 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
         return Evidence(nodes={})
     value: int | None
     if bound.fact == "components":
-        if (parts := components(view, graph)) is None:
+        if (all_components := components(view, graph)) is None:
             return GRAPH_UNOBSERVED
         target_set = set(targets)
-        groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
-        value = len(groups)
-        detail = sizes(groups) if groups else ""
+        target_components = sorted(
+            (component & target_set for component in all_components if component & target_set),
+            key=len,
+            reverse=True,
+        )
+        value = len(target_components)
+        detail = sizes(target_components) if target_components else ""
     elif (edges := edges_of(view, graph)) is None:
         return GRAPH_UNOBSERVED
     elif bound.fact == "diameter":
@@ -134,16 +140,16 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     else:
         value = graph_algorithms.edge_connectivity(edges, targets)
         detail = f"the loss of {value} connections can split the graph"
-    (observed, text), distance = examine_value(view, bound, value)
-    if observed is Observed.GAP:
+    (outcome, text), distance = examine_value(view, bound, value)
+    if outcome is Observed.GAP:
         return Evidence(gaps=(Gap(f"the graph {text}", f"compare {bound.fact} with a number"),))
-    if observed is Observed.MISMATCH:
+    if outcome is Observed.MISMATCH:
         detail += f", {bound} wanted"
     if bound.fact == "components":
         detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
     return Evidence(
         summary=detail,
-        counterexample=detail if observed is Observed.MISMATCH else "",
+        counterexample=detail if outcome is Observed.MISMATCH else "",
         coverage=(Coverage("nodes", len(targets), len(targets)),),
         pending=relations.NO_COMPARISON if len(targets) == 1 else None,
         distance=float(distance),

@@ -91,7 +91,7 @@ class ChainComparison:
             for node, (height, _) in tips.items()
         }
         lagging = {node: tips[node] for node, lag in lags.items() if lag > self.lag}
-        main = self._compare_branches(
+        main_branch = self._compare_branches(
             {node: tip for node, tip in tips.items() if node not in lagging}, disagreement
         )
         disagreement.distance = float(len(disagreement.rivals))
@@ -108,7 +108,7 @@ class ChainComparison:
             # known, or if a part of the nodes is enough to pass.
             if self.ledger.forked or not needs_all:
                 self._compare_late_nodes(
-                    lagging, sorted(main.nodes, key=tips.__getitem__), disagreement, needs_all
+                    lagging, sorted(main_branch.nodes, key=tips.__getitem__), disagreement, needs_all
                 )
         return disagreement
 
@@ -116,32 +116,32 @@ class ChainComparison:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
         ledger = self.ledger
         previous_sample_t, _ = self.view.memory.last_two_sample_times
-        main, *others = branches(
+        main_branch, *other_branches = branches(
             {
                 node: ledger.reported_chain(node, tip, self.lag, previous_sample_t)
                 for node, tip in tips.items()
             }
         )
         lowest_comparable = min(height for height, _ in tips.values()) - self.lag
-        for branch in others:
-            height = main.fork(branch)
+        for branch in other_branches:
+            height = main_branch.fork(branch)
             # Without a recent height with two different hashes, look for a slot that only one side filled.
             if height is None or height < lowest_comparable:
-                height = self._slot_conflict(main, branch)
+                height = self._slot_conflict(main_branch, branch)
             if height is None:
                 disagreement.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
-            elif ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, previous_sample_t):
+            elif ledger.may_be_reorg(main_branch.nodes[0], branch.nodes[0], height, previous_sample_t):
                 reason = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
                 disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, reason))
             else:
                 hashes = {
                     node: any_branch.chain[height]
-                    for any_branch in (main, *others)
+                    for any_branch in (main_branch, *other_branches)
                     if height in any_branch.chain
                     for node in any_branch.nodes
                 }
-                self._add_fork(disagreement, height, branch.nodes, hashes, main.chain.get(height))
-        return main
+                self._add_fork(disagreement, height, branch.nodes, hashes, main_branch.chain.get(height))
+        return main_branch
 
     def _compare_late_nodes(
         self, tips: Mapping[str, Point], main: Sequence[str], disagreement: Disagreement, needs_all: bool

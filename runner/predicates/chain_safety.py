@@ -240,14 +240,14 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         ledger, targets = view.memory.ledgers.get(self.fact), set(view.targets(self))
         if ledger is None:
             return no_points(self.fact)
-        among = targets.union(relations.counterparts(view, self))
-        conflicts = _conflicts(ledger, targets, among)
+        compared_nodes = targets.union(relations.counterparts(view, self))
+        conflicts = _conflicts(ledger, targets, compared_nodes)
         if not conflicts:
-            return self._coverage_evidence(view, ledger, among)
+            return self._coverage_evidence(view, ledger, compared_nodes)
         height = min(conflicts)
         # The sides of the conflict as (hash, nodes), largest first. All but the largest side are blamed.
-        ranked = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
-        side_texts = _describe_sides(ranked, ledger.reports[height])
+        sides = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
+        side_texts = _describe_sides(sides, ledger.reports[height])
         suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
         first_seen_height = min(
             conflicts,
@@ -258,10 +258,10 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         )
         if first_seen_height != height:  # the violation is dated by this one
             suffix += f", first seen at height {first_seen_height}"
-        majority_hash, _ = ranked[0]
+        majority_hash, _ = sides[0]
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MISMATCH, f"has {short(digest, [majority_hash])} at height {height}")
-            for digest, members in ranked[1:]
+            for digest, members in sides[1:]
             for node in members
         }
         reason = f"conflict in {self.fact} at height {height}: {'; '.join(side_texts)}{suffix}"
@@ -280,27 +280,30 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         be above its last shared height, on a branch that no block links to the highest chain, or in an
         earlier run of blocks during which other nodes reported other heights.
         """
-        shared, unshared = ledger.shared_heights(targets)
+        last_shared_height, unshared_heights = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
-        parallel = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
+        parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
         top_heights = sorted(
-            max(shared.get(target, 0), *unshared.get(target, ()), 0)
+            max(last_shared_height.get(target, 0), *unshared_heights.get(target, ()), 0)
             for target in targets & ledger.latest.keys()
         )
 
         def why_incomparable(node: str) -> str | None:
             if len(top_heights) > 1:
                 text = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
-                if node not in shared:
+                if node not in last_shared_height:
                     return text
                 # Only heights up to the second highest top can have been reported by another node.
-                if sum(height <= top_heights[-2] for height in unshared.get(node, ())) > MAX_UNSHARED_HEIGHTS:
-                    return f"{text} since height {shared[node]}"
+                if (
+                    sum(height <= top_heights[-2] for height in unshared_heights.get(node, ()))
+                    > MAX_UNSHARED_HEIGHTS
+                ):
+                    return f"{text} since height {last_shared_height[node]}"
             branch = branches.get(node)
             if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
                 return f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
-            if node in parallel:
-                first, last = parallel[node]
+            if node in parallel_ranges:
+                first, last = parallel_ranges[node]
                 return (
                     f"shares none of its {self.fact} heights from {first} to {last} "
                     "with other nodes that passed them"
@@ -366,12 +369,12 @@ def _describe_sides(
     for digest, members in ranked:
         for node in members:
             digests_by_node.setdefault(node, []).append(digest)
-    sides: dict[tuple[str, ...], list[str]] = {}
+    nodes_by_hash_sequence: dict[tuple[str, ...], list[str]] = {}
     for node, node_digests in digests_by_node.items():
         in_order = sorted((times[digest][node], digest) for digest in node_digests)
-        sides.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+        nodes_by_hash_sequence.setdefault(tuple(digest for _, digest in in_order), []).append(node)
     parts = []
-    for digests, members in sorted(sides.items(), key=lambda side: len(side[0]) > 1):
+    for digests, members in sorted(nodes_by_hash_sequence.items(), key=lambda side: len(side[0]) > 1):
         present_verb = "has" if len(members) == 1 else "have"
         verb = "had" if len(digests) > 1 else present_verb
         hash_texts = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)

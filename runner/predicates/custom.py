@@ -106,7 +106,7 @@ class CustomPredicate(Predicate, Targets):
         """Return the targets' facts, and the gaps of targets with a missing or stale fact."""
         needed = self.needs().facts
         stale = observations.unobserved(view, needed)
-        current, gaps = {}, {}
+        facts_by_node, gaps = {}, {}
         for node in view.judged(self):
             values = {fact: view.fact(node, fact) for fact in needed}
             if node in stale:
@@ -114,8 +114,8 @@ class CustomPredicate(Predicate, Targets):
             elif missing := [fact for fact, value in values.items() if value is None]:
                 gaps[node] = view.lacks(node, missing[0])
             else:
-                current[node] = _DeclaredFacts(values)
-        return current, gaps
+                facts_by_node[node] = _DeclaredFacts(values)
+        return facts_by_node, gaps
 
 
 class NodeCheck(CustomPredicate, NodePredicate):
@@ -141,17 +141,17 @@ class NodeCheck(CustomPredicate, NodePredicate):
 
     def examine(self, view: View) -> Evidence:
         """Call ``check`` for each target whose facts are all current."""
-        current, nodes = self._observe(view)
-        failure = ""
-        for node, facts in current.items():
+        facts_by_node, nodes = self._observe(view)
+        first_error = ""
+        for node, facts in facts_by_node.items():
             try:
                 met, text = _call(self.check, facts)
             except PluginError as error:
-                failure = failure or f"'{self.name}' {error} for {node} ({facts})"
+                first_error = first_error or f"'{self.name}' {error} for {node} ({facts})"
                 nodes[node] = Observed.GAP, f"could not be checked: '{self.name}' {error}"
             else:
                 nodes[node] = observed(met, text or f"{'meets' if met else 'fails'} {self.name} with {facts}")
-        return Evidence(summary=self.name, nodes=nodes, share=self.share, error=failure)
+        return Evidence(summary=self.name, nodes=nodes, share=self.share, error=first_error)
 
 
 class NetworkCheck(CustomPredicate):
@@ -167,12 +167,12 @@ class NetworkCheck(CustomPredicate):
 
     def examine(self, view: View) -> Evidence:
         """Call ``check`` if the facts of every target are current: any target could change the result."""
-        current, gaps = self._observe(view)
-        descriptions = {node: f"has {facts}" for node, facts in current.items()}
-        if gaps or not current:
+        facts_by_node, gaps = self._observe(view)
+        descriptions = {node: f"has {facts}" for node, facts in facts_by_node.items()}
+        if gaps or not facts_by_node:
             return Evidence(nodes={node: observed(True, text) for node, text in descriptions.items()} | gaps)
         try:
-            met, text = _call(self.check, current)
+            met, text = _call(self.check, facts_by_node)
         except PluginError as error:
             return Evidence(error=f"'{self.name}' {error}")
         return Evidence(

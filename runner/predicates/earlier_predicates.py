@@ -41,8 +41,8 @@ _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, An
 @cache
 def uses_judge(cls: type[Predicate]) -> bool:
     """Return whether a class overrides ``judge`` instead of ``examine``. Custom checks came later."""
-    nearest = next(vars(base) for base in cls.__mro__ if {"judge", "examine"} & vars(base).keys())
-    return "examine" not in nearest and not issubclass(cls, NodeCheck | NetworkCheck)
+    nearest_definitions = next(vars(base) for base in cls.__mro__ if {"judge", "examine"} & vars(base).keys())
+    return "examine" not in nearest_definitions and not issubclass(cls, NodeCheck | NetworkCheck)
 
 
 def decide(predicate: Predicate, view: View) -> Finding:

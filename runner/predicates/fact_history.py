@@ -262,8 +262,7 @@ class FactHistory:
     ) -> list[tuple[str, float]]:
         """Record a number for several nodes. Return (node, previous value) for each decrease.
 
-        If the value comes from a regular sample (``sampled``), it also updates the fact's block interval
-        estimator in ``interval_estimators``.
+        Only a value from a regular sample (``sampled``) updates the fact's block interval estimate.
         """
         if fact not in self._columns:
             self._columns[fact], self.interval_estimators[fact] = (
@@ -316,8 +315,8 @@ class FactHistory:
 
         An estimate from the whole journal takes precedence over the running one.
         """
-        pace = self.interval_estimators.get(fact)
-        return self.late_intervals.get(fact) or (pace.interval() if pace else None)
+        estimator = self.interval_estimators.get(fact)
+        return self.late_intervals.get(fact) or (estimator.interval() if estimator else None)
 
     def number(self, fact: str, node: str, t: float) -> float | None:
         """Return a node's numeric value, or point height, for ``fact`` at ``t``."""

@@ -123,7 +123,7 @@ def sizes(parts: graph_algorithms.Components | list[frozenset[str]]) -> str:
 
 
 def vertices(view: View, targets: Targets) -> tuple[str, ...]:
-    """Return the running targets that are part of the graph, which helpers are not."""
+    """Return the running targets, except helper nodes, which are not part of any graph."""
     judged, helpers = view.judged(targets), view.roster.helpers
     return tuple(n for n in judged if n not in helpers) if helpers else judged
 
@@ -145,7 +145,7 @@ class GraphPredicate(NodePredicate):
         raise NotImplementedError(self.name)
 
     def examine(self, view: View) -> Evidence:
-        """Collect the evidence that does not depend on a missing peer list."""
+        """Examine the graph, allowing for missing peer lists and for edges that only one end lists."""
         return at_both_ends(view, self.graph, self._within_coverage)
 
     def _within_coverage(self, view: View) -> Evidence:
@@ -172,39 +172,52 @@ class Connected(GraphPredicate, name="connected"):
     stable = Observed.MATCH
 
     def examine_graph(self, view: View) -> Evidence:
-        """Check which targets are in the component that contains the most targets."""
-        judged, parts = self.judged(view), components(view, self.graph)
-        compared_nodes = relations.compared(view, self, judged)
+        """Check that each target is in the main component: the one with the most of the compared nodes.
+
+        Several targets are compared with each other. A single target is compared with the other running
+        nodes, but only its own outcome is reported.
+        """
+        targets, all_components = self.judged(view), components(view, self.graph)
+        compared_nodes = relations.compared(view, self, targets)
         if self.graph == "reach":
-            judged, compared_nodes = _without_escaped(view, judged), _without_escaped(view, compared_nodes)
-        if parts is None:
+            # A node with a new process or address briefly escapes the faults, so its reachability proves
+            # nothing.
+            targets, compared_nodes = _without_escaped(view, targets), _without_escaped(view, compared_nodes)
+        if all_components is None:
             return GRAPH_UNOBSERVED
-        if not judged:
+        if not targets:
             return Evidence(nodes={})
-        node_order, target_set = view.roster.names, set(compared_nodes)
-        groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
-        largest = groups[0]
-        outside = [node for node in node_order if node in target_set and node not in largest]
-        verb = "does" if len(outside) == 1 else "do"
-        nodes: dict[str, NodeEvidence] = {
+        node_order, compared_set = view.roster.names, set(compared_nodes)
+        compared_components = sorted(
+            (component & compared_set for component in all_components if component & compared_set),
+            key=len,
+            reverse=True,
+        )
+        main_component = compared_components[0]
+        disconnected = [node for node in node_order if node in compared_set and node not in main_component]
+        verb = "does" if len(disconnected) == 1 else "do"
+        outcomes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "connected")
-            if node in largest
-            else (Observed.MISMATCH, f"has no connection to the other {len(largest)}")
+            if node in main_component
+            else (Observed.MISMATCH, f"has no connection to the other {len(main_component)}")
             for node in compared_nodes
         }
-        if self.share == "all":
-            nodes |= relations.without_majority(nodes, outside, f"is in a component of only {len(largest)}")
+        if self.share == "all":  # in a split without a majority, the main component fails too
+            outcomes |= relations.without_majority(
+                outcomes, disconnected, f"is in a component of only {len(main_component)}"
+            )
         evidence = Evidence(
-            summary="connected" if outside else "all are connected",
-            mismatch=f"{names(outside)} {verb} not connect to the other {len(largest)}: {sizes(groups)}"
-            if outside
+            summary="connected" if disconnected else "all are connected",
+            mismatch=f"{names(disconnected)} {verb} not connect to the other {len(main_component)}: "
+            f"{sizes(compared_components)}"
+            if disconnected
             else "",
-            nodes=nodes,
+            nodes=outcomes,
             share=self.share,
-            distance=float(max(0, parse_share(self.share).least(len(compared_nodes)) - len(largest))),
+            distance=float(max(0, parse_share(self.share).least(len(compared_nodes)) - len(main_component))),
             unit="nodes",
         )
-        return relations.about_targets(evidence, judged)
+        return relations.about_targets(evidence, targets)
 
 
 class Isolated(GraphPredicate, name="isolated"):
@@ -282,14 +295,14 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         """
         if view.now.reach is None:
             return None
-        observed, modeled = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
+        observed, modeled = (graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model))
         # Nodes in the same block of both the model and the observation are compared once.
-        classes: dict[tuple[int, int], list[str]] = {}
+        nodes_by_blocks: dict[tuple[int, int], list[str]] = {}
         for node in targets:
-            classes.setdefault((modeled.get(node, 0), observed.get(node, -1)), []).append(node)
+            nodes_by_blocks.setdefault((modeled.get(node, 0), observed.get(node, -1)), []).append(node)
         mismatches: dict[str, str] = {}
-        for (source_modeled, source_observed), sources in classes.items():
-            for (sink_modeled, sink_observed), sinks in classes.items():
+        for (source_modeled, source_observed), sources in nodes_by_blocks.items():
+            for (sink_modeled, sink_observed), sinks in nodes_by_blocks.items():
                 if sources is sinks and len(sources) == 1:
                     continue
                 expect_cut = (source_modeled, sink_modeled) in model[1]
@@ -298,14 +311,14 @@ class MatchesModel(GraphPredicate, name="matches_model"):
                 if expect_cut != is_cut:
                     text = "reaches {} despite the partition" if expect_cut else "does not reach {}"
                     for node in sources:
-                        others = [sink for sink in sinks if sink != node]
-                        mismatches.setdefault(node, text.format(names(others, 3)))
+                        peers = [sink for sink in sinks if sink != node]
+                        mismatches.setdefault(node, text.format(names(peers, 3)))
         return mismatches
 
     def _by_edges(self, view: View, model: graph_algorithms.Reach) -> dict[str, str] | None:
         """Describe each node that crosses a partition or is isolated on its side; None if unobserved."""
-        edges, parts = edges_of(view, self.graph), components(view, self.graph)
-        if edges is None or parts is None:
+        edges, observed_components = edges_of(view, self.graph), components(view, self.graph)
+        if edges is None or observed_components is None:
             return None
         running, block = set(view.running()), graph_algorithms.block_of(model)
         _, cuts = model
@@ -315,7 +328,7 @@ class MatchesModel(GraphPredicate, name="matches_model"):
                 mismatches.setdefault(a, f"is connected to {b} despite the partition")
                 mismatches.setdefault(b, f"is connected to {a} despite the partition")
         for side in graph_algorithms.reach_components(model, view.running()):
-            largest = max((component & side for component in parts), key=len)
+            largest = max((component & side for component in observed_components), key=len)
             for node in side - largest:
                 mismatches.setdefault(
                     node, f"has no connection to the other {len(largest)} on its side of the partition"

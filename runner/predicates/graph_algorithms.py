@@ -83,15 +83,16 @@ def _compiled(edges: Edges, nodes: tuple[str, ...]) -> rx.PyGraph[None, None]:
     """Build the rustworkx subgraph induced by ``nodes``, with their positions as indexes."""
     import rustworkx as rx
 
-    index = {n: i for i, n in enumerate(nodes)}.get
+    index_of = {n: i for i, n in enumerate(nodes)}.get
     # Map all other nodes to one dummy vertex. Removing it is cheaper than filtering the edges.
-    outside = len(nodes)
+    dummy_vertex = len(nodes)
     graph: rx.PyGraph[None, None] = rx.PyGraph()
-    graph.add_nodes_from([None] * (outside + 1))
+    graph.add_nodes_from([None] * (dummy_vertex + 1))
     # Use iterators: allocating a list of pairs would trigger full garbage collections.
-    ends = map(index, chain.from_iterable(edges), repeat(outside))
-    graph.extend_from_edge_list(zip(ends, ends, strict=True))
-    graph.remove_node(outside)
+    endpoints = map(index_of, chain.from_iterable(edges), repeat(dummy_vertex))
+    # Zipping an iterator with itself pairs its consecutive items.
+    graph.extend_from_edge_list(zip(endpoints, endpoints, strict=True))
+    graph.remove_node(dummy_vertex)
     return graph
 
 

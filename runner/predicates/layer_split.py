@@ -86,9 +86,11 @@ def _named_alone(view: View, targets: Targets, exempt: frozenset[str]) -> frozen
     """
     if targets.of is None or not exempt:
         return frozenset()
-    named = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
-    clients = exempt.intersection(view.targets(targets))
-    return frozenset(node for node in clients if named.isdisjoint(view.memory.layers.partners(node)))
+    reporting_targets = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
+    exempt_targets = exempt.intersection(view.targets(targets))
+    return frozenset(
+        node for node in exempt_targets if reporting_targets.isdisjoint(view.memory.layers.partners(node))
+    )
 
 
 def examine(

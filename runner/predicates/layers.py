@@ -32,9 +32,13 @@ class Declaration:
 
     def in_head_units(self, fact: str) -> str:
         """Return the fact that numbers the same blocks as ``head`` does: ``finalized_slot``, for example."""
-        unit = self.units.get("head")
-        other = f"{fact}_{unit}"
-        return other if self.units.get(fact, unit) != unit and other in self.facts else fact
+        head_unit = self.units.get("head")
+        equivalent_fact = f"{fact}_{head_unit}"
+        return (
+            equivalent_fact
+            if self.units.get(fact, head_unit) != head_unit and equivalent_fact in self.facts
+            else fact
+        )
 
 
 UNDECLARED = Declaration()
@@ -50,9 +54,9 @@ class Layers:
         clients_of = Participants(nodes).clients
         self._declared = {node.name: (groups or {}).get(node.group, UNDECLARED) for node in nodes}
         self._partners = {
-            node: others
+            node: partners
             for node in self._declared
-            if (others := tuple(client for client in clients_of(node) if client != node))
+            if (partners := tuple(client for client in clients_of(node) if client != node))
         }
         self._exempt: dict[str, frozenset[str]] = {}
 
@@ -80,11 +84,13 @@ class Layers:
         Validator clients and signers (``_auxiliary``) are in no layer. The result is empty if there are none
         of those and at most one layer, because all nodes are then compared with each other.
         """
-        names = dict.fromkeys(
+        layer_names = dict.fromkeys(
             declaration.layer for declaration in self._declared.values() if declaration.layer
         )
         nodes = self._declared.keys() - self._auxiliary
-        by_layer = {name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in names}
+        by_layer = {
+            name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in layer_names
+        }
         return by_layer if len(by_layer) > 1 or self._auxiliary else {}
 
     @cached_property

@@ -85,10 +85,10 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
 def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
     """Return the first anomaly as a counterexample, or else the coverage, gaps and caveats of the history."""
     if history.anomalies:
-        first = history.anomalies[0]
+        first_anomaly = history.anomalies[0]
         return Evidence(
-            counterexample=_describe(first, view),
-            causes=(Cause(workload=load.name, key=first.key),),
+            counterexample=_describe(first_anomaly, view),
+            causes=(Cause(workload=load.name, key=first_anomaly.key),),
             distance=float(len(history.anomalies)),
             unit="keys",
         )
@@ -210,8 +210,14 @@ def _silences(
             reads = times[bisect_left(times, start) : bisect_right(times, end)]
             for since, until in pairwise([start, *reads, end]):
                 # Only the time from the first to the last successful write between two reads counts.
-                first, last = bisect_left(write_times, since), bisect_right(write_times, until) - 1
-                if first < last and write_times[last] - write_times[first] > allowed_s:
+                first_write, last_write = (
+                    bisect_left(write_times, since),
+                    bisect_right(write_times, until) - 1,
+                )
+                if (
+                    first_write < last_write
+                    and write_times[last_write] - write_times[first_write] > allowed_s
+                ):
                     yield Gap(
                         f"{node} served no read from {view.at(since)} to {view.at(until)}, "
                         "while writes succeeded",

@@ -131,19 +131,19 @@ class Log(NodePredicate, name="log", short="text"):
         """
         logs = view.memory.logs
         # A line was written at some time between its ``start`` and its ``end``. Lines that end from
-        # ``search_start`` on are considered, and those that start from ``earliest`` on are accepted.
-        earliest = search_start = since
+        # ``search_start`` on are considered, and those that start from ``accepted_from`` on are accepted.
+        accepted_from = search_start = since
         # A node may react just before the window opens, but not before the fault begins.
         reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         # Allow for that, unless the line is forbidden, or the node also logged it in the second before.
         if not view.negated:
             previous_lines = logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
             if not any(line.end < reaction_start for line in previous_lines):
-                earliest = since - RESOLUTION_S
+                accepted_from = since - RESOLUTION_S
                 search_start = reaction_start
         borderline = None
         for line in logs.lines(node, self.pattern, search_start, view.until):
-            if earliest <= line.start and line.end <= view.until:
+            if accepted_from <= line.start and line.end <= view.until:
                 return line
             borderline = borderline or line
         if borderline is None:
@@ -155,9 +155,7 @@ class Log(NodePredicate, name="log", short="text"):
 
 
 def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
-    """Return the reason why a line that matches ``pattern`` could have been missed in the node's log, or None
-    if the log was fully searched.
-    """
+    """Return why a line that matches ``pattern`` could have been missed in the node's log, or None."""
     logs = view.memory.logs
     if node in view.memory.unfollowed:
         return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
@@ -175,8 +173,8 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
             return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
     # A finished run needs the log up to the window's end. Otherwise, allow for the delay of the agent's
     # reports.
-    needed = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
-    if logs.read_until[node] >= needed:
+    required_until = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
+    if logs.read_until[node] >= required_until:
         return None
     remedy = "lower the node's log level, and check that its log and its host stay accessible"
     return Gap(f"its log was only read up to {view.at(logs.read_until[node])}", remedy)

@@ -42,9 +42,11 @@ class NodeClocks:
 
         The change began at the time ``at``, and was complete at ``done``.
         """
-        earlier = [change.skews for change in self._changes if change.at <= at]
-        before = earlier[-1] if earlier else {}
-        if changed := {node for node in (*before, *skews) if before.get(node) != skews.get(node)}:
+        earlier_skews = [change.skews for change in self._changes if change.at <= at]
+        previous_skews = earlier_skews[-1] if earlier_skews else {}
+        if changed := {
+            node for node in (*previous_skews, *skews) if previous_skews.get(node) != skews.get(node)
+        }:
             insort(self._changes, _Change(at, done, skews), key=lambda change: change.at)
         return changed
 

@@ -60,26 +60,28 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if ledger is None:
             return no_points(self.fact)
         ledger.flush()
-        starts = self._fault_starts(view)
+        fault_times = self._fault_starts(view)
         # The anchors are those of the latest fault.
-        view = replace(view, begun=starts[-1])
+        view = replace(view, begun=fault_times[-1])
         summary = "the blocks finalized before the fault are unchanged"
-        refuted = {node: self._refute(view, ledger, node, starts) for node in self.judged(view)}
+        refutations = {node: self._refute(view, ledger, node, fault_times) for node in self.judged(view)}
         # No anchors are read again in an old journal without audits, or in a window without a fault.
         if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
             caveat = f"{self.fact} blocks from before the window were not read again"
-            nodes = {node: refutation or INTACT for node, refutation in refuted.items()}
+            nodes = {node: refutation or INTACT for node, refutation in refutations.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
         # If nothing was finalized before the fault, there is no prefix that could have been lost.
-        nothing_is_refuted = refuted and not any(refuted.values())
+        nothing_is_refuted = refutations and not any(refutations.values())
         if nothing_is_refuted and not any(self._anchor(view, n) for n in view.running()):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
-            return Evidence(nodes=dict.fromkeys(refuted, INTACT), pending=gap)
-        confirmed = {n for n in view.running() if not refuted.get(n) and self._is_confirmed(view, ledger, n)}
+            return Evidence(nodes=dict.fromkeys(refutations, INTACT), pending=gap)
+        confirmed = {
+            n for n in view.running() if not refutations.get(n) and self._is_confirmed(view, ledger, n)
+        }
         outcomes = {
             node: refutation
             or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
-            for node, refutation in refuted.items()
+            for node, refutation in refutations.items()
         }
         return Evidence(
             summary=summary,

@@ -58,34 +58,34 @@ class Probe(Predicate, ActivityFields, name="probe"):
     def examine(self, view: View) -> Evidence:
         """Use the latest response requested inside the window, unless the next one is overdue.
 
-        A reply was requested at ``asked`` and arrived at ``t``. ``met`` is whether it meets the tolerance, or
-        None if the probe failed with the error ``why``.
+        A reply's ``t`` is its arrival time. ``met`` is whether it meets the tolerance, or None if the probe
+        failed with the error ``why``.
         """
         name, now = self.activity["name"], view.now.t
         from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
 
         replies = view.memory.replies.get(self.key, Replies())
-        last, upcoming = replies.around(now)
-        timeout_s = _response_timeout_s(last)
+        last_reply, next_reply = replies.around(now)
+        timeout_s = _response_timeout_s(last_reply)
         # The network is stable before the faults, so a response from before the hold remains valid.
-        if last is None or (last.requested_at < view.since and view.phase != "before"):
+        if last_reply is None or (last_reply.requested_at < view.since and view.phase != "before"):
             if now - view.since > EVERY_S + timeout_s:
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         # Look ahead to find the total duration of the call that is pending now.
-        requested_at = min(last.t + EVERY_S, upcoming.requested_at if upcoming else inf)
-        silent_s = (upcoming.t if upcoming else max(now, replies.until)) - requested_at
+        requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
+        silent_s = (next_reply.t if next_reply else max(now, replies.until)) - requested_at
         if requested_at <= now and silent_s > timeout_s:
             return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
-        if last.met is None:
-            return _unanswered(f"probe {name} failed: {last.why or 'no reason is known'}")
-        summary = f"{name} returned {shown(last.output)}"
-        counterexample = "" if last.met else f"{summary}, not {shown(self.tolerance)}"
-        responses = replies.count(min(view.since, last.requested_at), now)
+        if last_reply.met is None:
+            return _unanswered(f"probe {name} failed: {last_reply.why or 'no reason is known'}")
+        summary = f"{name} returned {shown(last_reply.output)}"
+        counterexample = "" if last_reply.met else f"{summary}, not {shown(self.tolerance)}"
+        reply_count = replies.count(min(view.since, last_reply.requested_at), now)
         return Evidence(
             summary=summary,
             counterexample=counterexample,
-            coverage=(Coverage(f"responses of {name}", responses),),
+            coverage=(Coverage(f"responses of {name}", reply_count),),
         )
 
 

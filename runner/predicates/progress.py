@@ -63,12 +63,12 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
     value = series.at(now) if series else None
     if series is None or value is None:
         return None
-    since, base_value = series.first(min(base, now)) or (now, value)
-    first = max(0, bisect_right(series.times, start) - 1)
+    measured_from, base_value = series.first(min(base, now)) or (now, value)
+    start_index = max(0, bisect_right(series.times, start) - 1)
     # More than two distinct values are more than one change.
-    repeated = len(set(series.values[first : first + KEPT]) - {None}) > 2
-    changed = series.unchanged_since()
-    return Rise(value - base_value, now - since, max(since, changed), repeated, changed)
+    repeated = len(set(series.values[start_index : start_index + KEPT]) - {None}) > 2
+    changed_at = series.unchanged_since()
+    return Rise(value - base_value, now - measured_from, max(measured_from, changed_at), repeated, changed_at)
 
 
 class Timing(NamedTuple):
@@ -272,15 +272,15 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         ``before``, which have a deadline, recently stopped nodes are left out.
         """
         now, series = view.now.t, view.memory.series(self.fact)
-        allowance_s = self._max_pause_s(view, timing, required_speed)
-        earliest, lookback_s = self._measured_period(view, timing, required_speed, allowance_s)
+        max_pause_s = self._max_pause_s(view, timing, required_speed)
+        earliest, lookback_s = self._measured_period(view, timing, required_speed, max_pause_s)
         rises: dict[str, Rise | None] = {}
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         for node in self.judged(view):
             start = earliest
-            if not view.has_deadline and view.memory.was_down(node, max(start, now - allowance_s)):
+            if not view.has_deadline and view.memory.was_down(node, max(start, now - max_pause_s)):
                 # A recently stopped node is exempt, unless it has stalled across several stops.
-                if self.gain is None and (stall := self._stall_across_stops(view, node, allowance_s)):
+                if self.gain is None and (stall := self._stall_across_stops(view, node, max_pause_s)):
                     rises[node] = stall
                 continue
             # Do not measure from a value that is left over from an earlier poll.
@@ -297,7 +297,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             rises[node] = cache[key]
             # A flapping fault reopens the window, which must not restart the measurement of a stall.
             if view.reopened is not None and self.gain is None:
-                rises[node] = self._stall_across_flaps(view, node, allowance_s) or rises[node]
+                rises[node] = self._stall_across_flaps(view, node, max_pause_s) or rises[node]
         return rises
 
     def _measured_period(
@@ -349,11 +349,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         This time may span several activations of a flapping fault. It must lie after the first activation,
         and the node must have been running and observed throughout, give or take half a sample.
         """
-        base = view.now.t - allowance_s
-        if base < view.effect(first=True) or view.memory.was_down(node, base):
+        baseline_time = view.now.t - allowance_s
+        if baseline_time < view.effect(first=True) or view.memory.was_down(node, baseline_time):
             return None
-        base = view.memory.visibility.first_current(node, self.fact, base)
-        node_rise = rise(view.memory.series(self.fact).get(node), view.now.t, base)
+        baseline_time = view.memory.visibility.first_current(node, self.fact, baseline_time)
+        node_rise = rise(view.memory.series(self.fact).get(node), view.now.t, baseline_time)
         if node_rise is None or node_rise.increase > 0:
             return None
         was_observed_throughout = node_rise.measured_s >= allowance_s - view.sample_s / 2
@@ -506,8 +506,13 @@ def _remedy(timing: Timing) -> str:
 
 def _only_fell(series: Series[float], since: float) -> bool:
     """Return whether the only change after ``since`` was a decrease."""
-    before, now = series.at(since), series.values[-1]
-    return before is not None and now is not None and now < before and series.times[-2] <= since
+    earlier_value, latest_value = series.at(since), series.values[-1]
+    return (
+        earlier_value is not None
+        and latest_value is not None
+        and latest_value < earlier_value
+        and series.times[-2] <= since
+    )
 
 
 def _speed(series: Series[float], since: float, until: float) -> float:
@@ -555,19 +560,19 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         timing, series = self.timing(view), view.memory.series(self.fact)
         spans_window = view.phase in ("during", "always")
         nodes: dict[str, NodeEvidence] = {}
-        # Where a stall is the defect, one early rise must not rule it out for the rest of the window.
-        is_defect = view.negated or parse_share(self.share).is_capped
+        # Where a stall is the failure, one early rise must not rule it out for the rest of the window.
+        stall_is_failure = view.negated or parse_share(self.share).is_capped
         # An epoch count rises at fixed times, so fewer intervals prove that it has stalled.
-        if timing.interval_s and not is_defect and slot_timing.counts_epochs(view, self.fact):
+        if timing.interval_s and not stall_is_failure and slot_timing.counts_epochs(view, self.fact):
             timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
-        lookback_s = inf if spans_window and not is_defect else timing.stall_s
+        lookback_s = inf if spans_window and not stall_is_failure else timing.stall_s
         excess = 0.0
         for node in self.judged(view):
             # Measure from the start of the window or of the last stall time, but not from a value that is
             # left over from an earlier poll.
-            base = max(view.span_start if spans_window else -inf, view.now.t - lookback_s)
-            base = view.memory.visibility.first_current(node, self.fact, base)
-            node_rise = rise(series.get(node), view.now.t, base)
+            baseline_time = max(view.span_start if spans_window else -inf, view.now.t - lookback_s)
+            baseline_time = view.memory.visibility.first_current(node, self.fact, baseline_time)
+            node_rise = rise(series.get(node), view.now.t, baseline_time)
             nodes[node] = (
                 self._outcome(view, series[node], node_rise, timing) if node_rise else self.lacks(view, node)
             )

@@ -83,34 +83,35 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     def examine(self, view: View) -> Evidence:
         """Check the messages whose deadline has just passed, or else the latest one before them."""
         # A message is due if it was first logged by this time, because its deadline has then passed.
-        due = view.now.t - self.latency.seconds(view.units)
+        due_until = view.now.t - self.latency.seconds(view.units)
         interval_s = self.interval.seconds(view.units)
-        opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
+        # In 'before', earlier messages count too, because the hold may be shorter than ``latency``.
+        window_start = 0.0 if view.phase == "before" else view.span_start
         # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
         previous_sample_t, _ = view.memory.last_two_sample_times
         since_previous_sample_s = view.now.t - previous_sample_t
-        newly_due_from = due - view.sample_s - max(view.sample_s, since_previous_sample_s)
+        newly_due_from = due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
         # Also search one whole message interval, in case no message is newly due.
-        since = max(opened, min(newly_due_from, due - interval_s))
-        candidates = view.memory.logs.arrivals[self.pattern].between(since, due)
+        since = max(window_start, min(newly_due_from, due_until - interval_s))
+        candidates = view.memory.logs.arrivals[self.pattern].between(since, due_until)
         messages = [message for message in candidates if message.latest > newly_due_from] or candidates[-1:]
         if not (targets := view.judged(self)):
             return Evidence(nodes={})
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
-            return Evidence(pending=gap) if due - opened < interval_s else Evidence(gaps=(gap,))
+            return Evidence(pending=gap) if due_until - window_start < interval_s else Evidence(gaps=(gap,))
         # All running nodes' logs must be complete: any node may be the origin of a message that reached no
         # other.
         view_until_now = replace(view, until=view.now.t)
         earliest = min(message.earliest for message in messages)
         watched = dict.fromkeys((*targets, *view.running()))
-        unread = {
+        log_gaps = {
             node: log_problem
             for node in watched
             if (log_problem := log_gap(view_until_now, node, self.pattern, earliest))
         }
-        gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
-        if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due):
+        gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in log_gaps.items()]
+        if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due_until):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
         deliveries = 0
         for message in messages:
@@ -120,15 +121,15 @@ class Propagates(NodePredicate, name="propagates", short="match"):
                 for node in targets
                 if view.has_deadline or not view.memory.was_down(node, message.latest)
             ]
-            timely, late = self._classify(view, message, receivers, unread)
+            timely_count, late_nodes = self._classify(view, message, receivers, log_gaps)
             # A receiver that is neither certainly in time nor certainly late is counted both ways.
-            possible_counts = range(timely, len(receivers) - len(late) + 1)
+            possible_counts = range(timely_count, len(receivers) - len(late_nodes) + 1)
             results = {parse_share(self.share).accepts(count, len(receivers)) for count in possible_counts}
             if receivers and results == {False}:
                 return Evidence(
-                    counterexample=f"{message.id!r} from {view.at(message.latest)} reached {timely} of "
+                    counterexample=f"{message.id!r} from {view.at(message.latest)} reached {timely_count} of "
                     f"{len(receivers)} nodes within {self.latency}"
-                    + (f", but not {names(late)}" if late else "")
+                    + (f", but not {names(late_nodes)}" if late_nodes else "")
                 )
             if len(results) > 1:
                 gaps.append(Gap(f"the arrival times of {message.id!r} are too imprecise", _IMPRECISE))
@@ -149,15 +150,15 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         The message was first logged between its ``earliest`` and ``latest``, and each arrival is an
         (earliest, latest) interval too. ``unread`` has the nodes whose logs have gaps.
         """
-        latency_s, timely, late = self.latency.seconds(view.units), 0, []
+        latency_s, timely_count, late_nodes = self.latency.seconds(view.units), 0, []
         deadline = message.latest + latency_s
         for node in receivers:
             arrival = message.arrivals.get(node)
             if arrival is None or arrival[0] > deadline:
                 # A late or missing line proves a delay only if the log is complete up to the deadline.
                 if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
-                    late.append(node)
+                    late_nodes.append(node)
             # Take the longest possible delay, but allow for the precision with which both lines are dated.
             elif arrival[1] - message.earliest <= latency_s + 2 * RESOLUTION_S:
-                timely += 1
-        return timely, late
+                timely_count += 1
+        return timely_count, late_nodes

@@ -71,9 +71,11 @@ class SlotPredicate(NodePredicate):
 
 def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> dict[str, SlotChains]:
     """Return the chains of each node's layer."""
-    memories = {node: view.of_layer(node).memory for node in nodes}
-    shared = {memory: SlotChains(memory, attributed=attributed) for memory in set(memories.values())}
-    return {node: shared[memory] for node, memory in memories.items()}
+    history_by_node = {node: view.of_layer(node).memory for node in nodes}
+    chains_by_history = {
+        history: SlotChains(history, attributed=attributed) for history in set(history_by_node.values())
+    }
+    return {node: chains_by_history[history] for node, history in history_by_node.items()}
 
 
 class MissedSlots(SlotPredicate, name="missed_slots"):
@@ -242,10 +244,14 @@ class Proposed(SlotPredicate, name="proposed"):
             return Gap(
                 f"the {total} validators cannot be divided in proportion to the stakes", MAPPING_REMEDY
             )
-        ends = list(accumulate(map(round, sizes), initial=0))
-        if ends[-1] != total:
-            return Gap(f"'validators' adds up to {ends[-1]}, but the chain has {total}", MAPPING_REMEDY)
-        return {node: range(ends[i], ends[i + 1]) for i, clients in enumerate(owners) for node in clients}
+        boundaries = list(accumulate(map(round, sizes), initial=0))
+        if boundaries[-1] != total:
+            return Gap(f"'validators' adds up to {boundaries[-1]}, but the chain has {total}", MAPPING_REMEDY)
+        return {
+            node: range(boundaries[i], boundaries[i + 1])
+            for i, clients in enumerate(owners)
+            for node in clients
+        }
 
 
 def _owners(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:

@@ -67,12 +67,12 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
     loads = view.memory.loads
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
-    served = sorted(
+    read_times = sorted(
         t for times in load.reads.times_by_reader.get(reader, {}).values() for t in times.times(-inf, inf)
     )
     return [
         (start, end)
-        for start, end in recoveries(loads, reader, served)
+        for start, end in recoveries(loads, reader, read_times)
         if start < view.now.t and end > view.since
     ]
 
@@ -85,8 +85,8 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
     reads = load.reads
     for writer, stream in load.streams.items():
         # Each write is read at ``fanout`` readers in turn, so this many writes give every reader two turns.
-        needed = 2 * ceil(_readers_of(load, writer) / reads.fanout)
-        if len(stream.acknowledged) < needed:
+        min_writes = 2 * ceil(_readers_of(load, writer) / reads.fanout)
+        if len(stream.acknowledged) < min_writes:
             continue
         for reader in reads.readers:
             # A node reads its own writes only if it is the only reader.
@@ -95,7 +95,7 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
             for start, end in _silences(load, view, writer, reader, recovering[reader]):
                 # Leave out the writes near the edges, whose reads may fall outside the silent period.
                 inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
-                if stream.acknowledged_between(*inner_span) >= needed:
+                if stream.acknowledged_between(*inner_span) >= min_writes:
                     detail = f" ({reads.failures[reader]})" if reader in reads.failures else ""
                     yield Gap(
                         f"{reader} served no read of the writes to {writer} "

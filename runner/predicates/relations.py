@@ -47,15 +47,15 @@ def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     if len(judged) != 1 or not evidence.nodes:
         return evidence
     (target,) = judged
-    others = dict(evidence.nodes)
-    target_evidence = others.pop(target)
-    if not others:
+    counterpart_evidence = dict(evidence.nodes)
+    target_evidence = counterpart_evidence.pop(target)
+    if not counterpart_evidence:
         return replace(evidence, pending=NO_COMPARISON)
-    other_outcomes = {outcome for outcome, _ in others.values()}
-    if target_evidence[0] is Observed.MATCH and Observed.MATCH not in other_outcomes:
-        undecided = other_outcomes - {Observed.MISMATCH}
+    counterpart_outcomes = {outcome for outcome, _ in counterpart_evidence.values()}
+    if target_evidence[0] is Observed.MATCH and Observed.MATCH not in counterpart_outcomes:
+        undecided = counterpart_outcomes - {Observed.MISMATCH}
         undecided_outcome = Observed.PENDING if undecided == {Observed.PENDING} else Observed.GAP
-        reasons = grouped({node: text for node, (_, text) in others.items()})
+        reasons = grouped({node: text for node, (_, text) in counterpart_evidence.items()})
         target_evidence = (
             (undecided_outcome if undecided else Observed.MISMATCH),
             f"matches no other node: {reasons}",

@@ -117,24 +117,25 @@ class _NodeReorgs:
         The heights ``lowest`` to ``highest`` were certainly replaced. At most those above ``intact``, up to
         ``top``, were.
         """
-        least = reorg.highest - reorg.lowest + 1
-        most = reorg.top - reorg.intact
+        min_depth = reorg.highest - reorg.lowest + 1
+        max_depth = reorg.top - reorg.intact
         if not self._empty:
-            return least, most
-        span = range(reorg.intact + 1, reorg.top + 1)
+            return min_depth, max_depth
+        possibly_replaced = range(reorg.intact + 1, reorg.top + 1)
 
         def seen_before_reorg(first_seen: Mapping[int, float]) -> set[int]:
-            candidates = span if most < len(first_seen) else first_seen  # the smaller one, for speed
+            # Iterate over the smaller collection, for speed.
+            candidates = possibly_replaced if max_depth < len(first_seen) else first_seen
             return {
                 height
                 for height in candidates
-                if height in span and first_seen.get(height, inf) < reorg.noticed
+                if height in possibly_replaced and first_seen.get(height, inf) < reorg.noticed
             }
 
         # Empty slots are not blocks.
         filled, empty = seen_before_reorg(self._filled), seen_before_reorg(self._empty)
-        least = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
-        return least, max(least, most - len(empty - filled))
+        min_depth = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
+        return min_depth, max(min_depth, max_depth - len(empty - filled))
 
     def _compare(self, t: float, height: int, digest: str, tip: int) -> None:
         """Store a block. If its height was reported earlier, record whether it was kept or replaced."""

@@ -31,8 +31,8 @@ class PointGroup:
 
     def points(self) -> list[Point]:
         """Return all reported (height, hash) pairs, with the tip last."""
-        others = [point for point in map(point_of, self.more) if point != self.tip]
-        return [*others, self.tip] if self.tip else others
+        other_blocks = [point for point in map(point_of, self.more) if point != self.tip]
+        return [*other_blocks, self.tip] if self.tip else other_blocks
 
 
 class SampleChanges:
@@ -130,9 +130,9 @@ def _group_changes(
     changes: Sequence[Change], retained_facts: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
     """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
-    names = None if retained_facts is None else tuple(retained_facts)
+    fact_names = None if retained_facts is None else tuple(retained_facts)
     # ``...`` stands for an unchanged fact, because None means that a fact is no longer reported.
-    defaults = (...,) * len(names or ())
+    defaults = (...,) * len(fact_names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
     by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.
     for node, facts, points in changes:
@@ -141,7 +141,7 @@ def _group_changes(
             by_identity[ids].append(node)
             continue
         new_points: Any = points or None
-        values: Any = (facts or None) if names is None else [*map(facts.get, names, defaults)]
+        values: Any = (facts or None) if fact_names is None else [*map(facts.get, fact_names, defaults)]
         try:
             # marshal is the fastest way to key nested lists. Its version 2 emits no object references.
             key: bytes | str = marshal.dumps((values, new_points), 2)

@@ -181,30 +181,32 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         generator's greatest delay (``late_s``) can.
         """
         usual_rate = _success_rate(baseline)
-        required = self.share * usual_rate * recent.due - 1e-9
-        median, limit = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
-        is_slow = median is not None and median > limit
+        required_acks = self.share * usual_rate * recent.due - 1e-9
+        median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
+        is_slow = median_ms is not None and median_ms > limit_ms
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
-        if median is not None:
-            text += f", p50 latency {_ms(median)}"
+        if median_ms is not None:
+            text += f", p50 latency {_ms(median_ms)}"
         if baseline.due:
             text += f" (before the faults: {in_percent(usual_rate)}, {_ms(baseline.quantile_ms(0.5) or 0.0)})"
-        if recent.acknowledged >= required and not is_slow:
+        if recent.acknowledged >= required_acks and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
-        if recent.acknowledged + recent.missed >= required and recent.missed:
+        if recent.acknowledged + recent.missed >= required_acks and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
-        too_few_acked = recent.acknowledged < required
+        too_few_acked = recent.acknowledged < required_acks
         lateness_explains = late_s > LATE_S and self._timeouts_explain(recent, baseline)
-        slow_only_by_lateness = not too_few_acked and median is not None and median - 1000 * late_s <= limit
+        slow_only_by_lateness = (
+            not too_few_acked and median_ms is not None and median_ms - 1000 * late_s <= limit_ms
+        )
         if lateness_explains or slow_only_by_lateness:
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
         if too_few_acked:
             text += f"; {in_percent(self.share * usual_rate)} wanted"
-            shortfall = 100 * (required - recent.acknowledged) / recent.due
+            shortfall = 100 * (required_acks - recent.acknowledged) / recent.due
             return Evidence(counterexample=text, distance=shortfall, unit="%")
-        text += f"; {_ms(limit)} allowed"
-        return Evidence(counterexample=text, distance=(median or 0.0) - limit, unit="ms")
+        text += f"; {_ms(limit_ms)} allowed"
+        return Evidence(counterexample=text, distance=(median_ms or 0.0) - limit_ms, unit="ms")
 
     def _timeouts_explain(self, recent: Tally, before: Tally) -> bool:
         """Return whether the success rate would be met if all requests but the rejected ones had succeeded.
@@ -223,8 +225,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         best_ms = max(before.quantile_ms(FASTEST) or 0.0, unloaded_ms)
         # On an idle host, only the rejected requests would have failed.
         best_rate = 1 - before.rejected / before.due
-        median, limit = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
-        return recent.acknowledged >= self.share * best_rate * recent.due - 1e-9 and (median or 0.0) <= limit
+        median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
+        return (
+            recent.acknowledged >= self.share * best_rate * recent.due - 1e-9
+            and (median_ms or 0.0) <= limit_ms
+        )
 
     def _limit_ms(self, usual_ms: float | None, view: View) -> float:
         """Return the allowed median latency: the duration, or a multiple of the pre-fault median."""

@@ -45,7 +45,7 @@ class Share:
 
     @property
     def is_capped(self) -> bool:
-        """Whether too many nodes can comply."""
+        """Whether the share has an upper limit on the number of complying nodes."""
         return self.kind in ("exactly", "at most")
 
     def accepts(self, complying: int, total: int) -> bool:

@@ -76,20 +76,23 @@ class SlotChains:
             return None
         # Convert both times to slots, relative to the head's slot and the time at which it was first
         # ``seen``.
-        first = tip.slot + ceil((start - tip.seen) / slot_s)
-        last = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
+        first_slot = tip.slot + ceil((start - tip.seen) / slot_s)
+        last_slot = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
         if limit is None:
-            last = max(last, tip.slot)
+            last_slot = max(last_slot, tip.slot)
         else:
-            first = max(first, last - limit + 1)
-        links = list(self.walk(node, first))
+            first_slot = max(first_slot, last_slot - limit + 1)
+        links = list(self.walk(node, first_slot))
         # Missed slots are those after the head, and the empty slots below each block, within the period.
-        missed = max(0, last - max(tip.slot, first - 1))
+        missed = max(0, last_slot - max(tip.slot, first_slot - 1))
         missed += sum(
-            max(0, min(block.slot, last + 1) - max(block.slot - empty, first)) for block, empty in links
+            max(0, min(block.slot, last_slot + 1) - max(block.slot - empty_below, first_slot))
+            for block, empty_below in links
         )
         return Period(
-            max(0, last - first + 1), missed, [link.block for link in links if link.block.slot <= last]
+            max(0, last_slot - first_slot + 1),
+            missed,
+            [link.block for link in links if link.block.slot <= last_slot],
         )
 
     def walk(self, node: str, lowest: int) -> Iterator[Link]:

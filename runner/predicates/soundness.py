@@ -165,25 +165,27 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     counts = Counter(outcome for outcome, _ in nodes.values())
     matching = counts[Observed.MATCH]
     examined = matching + counts[Observed.MISMATCH]
-    results = possible_results(share, matching, total - examined, total)
+    possible_answers = possible_results(share, matching, total - examined, total)
     # Two possible results mean that the unobserved nodes decide.
-    if len(results) == 2 or not examined:
+    if len(possible_answers) == 2 or not examined:
         finding = _undecided(evidence, nodes, counts)
         finding = finding._replace(
             silent_since=_blocking_silence(share, counts, silent, negated=view.negated)
         )
     else:
-        finding = _decided(evidence, nodes, share, matching, holds=True in results)
+        finding = _decided(evidence, nodes, share, matching, holds=True in possible_answers)
         finding = finding._replace(silent_since=max(overdue.values(), default=None))
     # The result is as recent as the last poll of the nodes that it rests on.
-    deciding = (
+    deciding_nodes = (
         node for node, (outcome, _) in nodes.items() if share.is_capped or _ANSWERS[outcome] is finding.answer
     )
     return finding._replace(
         nodes={node: (_ANSWERS[outcome], text) for node, (outcome, text) in nodes.items()},
         coverage=(Coverage("nodes", examined, total),),
         per_node=share.kind in ("all", "most", "percent"),
-        polled=observations.last_polled(view, needs.facts, deciding) if needs.kind != "history" else None,
+        polled=observations.last_polled(view, needs.facts, deciding_nodes)
+        if needs.kind != "history"
+        else None,
     )
 
 

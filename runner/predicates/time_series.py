@@ -18,9 +18,7 @@ class Series(Generic[Value]):
     values: list[Value | None] = field(default_factory=list)
 
     def add(self, t: float, value: Value | None) -> None:
-        """Append a value, unless it equals the previous value. A value for the same time replaces the last
-        one.
-        """
+        """Append a value if it has changed. A second value for the same time replaces the first."""
         if self.values and self.times[-1] == t:
             self.values[-1] = value
         elif not self.values or self.values[-1] != value:

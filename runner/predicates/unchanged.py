@@ -40,13 +40,13 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         if view.phase == "after":
             # An 'after' window opens only once the node is back. If it restarted just before, use the value
             # from before that restart, so that a change across the restart counts.
-            recent = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
-            if restarts := [t for t in memory.restarts.get(node, ()) if recent <= t <= since]:
+            earliest_restart = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
+            if restarts := [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= since]:
                 return restarts[0]
-        stopped = any(
+        was_stopped_at_opening = any(
             start <= since and (end is None or end > since) for start, end in memory.down.get(node, ())
         )
-        if view.phase == "always" or stopped:
+        if view.phase == "always" or was_stopped_at_opening:
             return since
         return min(view.now.t, memory.visibility.first_current(node, self.fact, since))
 
@@ -55,8 +55,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
 
         Return a mismatch for a change, a gap if the change may precede the window, and otherwise a match.
         """
-        start = self._baseline_time(view, node)
-        values = view.memory.values(self.fact, node, start)
+        baseline_time = self._baseline_time(view, node)
+        values = view.memory.values(self.fact, node, baseline_time)
         if not values:
             return view.lacks(node, self.fact)
         _, baseline = values[0]
@@ -64,11 +64,13 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             if value != baseline:
                 return Observed.MISMATCH, f"{self.fact} changed from {baseline} to {value} at {view.at(t)}"
         for decrease in view.memory.decreases.get(self.fact, ()):
-            if decrease.node == node and decrease.t > start:
+            if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
-        if start > view.since:
-            _, earlier = view.memory.values(self.fact, node, view.since)[0]
-            if earlier != baseline:
-                text = f"{self.fact} changed from {earlier} to {baseline}, possibly before the window"
+        if baseline_time > view.since:
+            _, value_at_opening = view.memory.values(self.fact, node, view.since)[0]
+            if value_at_opening != baseline:
+                text = (
+                    f"{self.fact} changed from {value_at_opening} to {baseline}, possibly before the window"
+                )
                 return Observed.GAP, text
         return Observed.MATCH, f"{self.fact} stayed at {baseline}"

@@ -111,13 +111,13 @@ class View(Instant):
 
     def _ran_earlier(self, node: str) -> bool:
         """Return whether a stopped node was observed in the window, or should have been."""
-        spans = self.memory.down.get(node)
-        # The node's last downtime must have begun inside the window. The empty fact below means the node
-        # itself.
-        if not spans or spans[-1][0] <= self.since:
+        downtimes = self.memory.down.get(node)
+        # A node that has been down since the window opened did not run in it.
+        if not downtimes or downtimes[-1][0] <= self.since:
             return False
-        unseen = observations.is_never_observed(self, node, "")
-        return not unseen or bool(observations.history_gaps(self, node, ""))
+        # An empty fact name stands for the node itself.
+        was_never_observed = observations.is_never_observed(self, node, "")
+        return not was_never_observed or bool(observations.history_gaps(self, node, ""))
 
     def node(self, name: str) -> NodeView:
         """Return a node's state; a node that was never observed has no response."""

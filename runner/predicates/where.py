@@ -45,17 +45,18 @@ def over_selections(
     subsets = (subset for size in range(len(uncertain), 0, -1) for subset in combinations(uncertain, size))
     results = (judge_with(certain.union(subset)) for subset in subsets)
     if len(uncertain) <= MAX_UNCERTAIN and all(
-        (other.answer, other.neutral) == (finding.answer, finding.neutral) for other in results
+        (alternative.answer, alternative.neutral) == (finding.answer, finding.neutral)
+        for alternative in results
     ):
         return finding
-    nodes = list(dict.fromkeys(node for _, node in uncertain))
+    uncertain_nodes = list(dict.fromkeys(node for _, node in uncertain))
     where, _ = uncertain[0]
     # If all uncertain nodes are only awaiting their first poll, it is too early for a result rather than a
     # gap.
     early = all(outcomes[key] is Observed.PENDING for key in uncertain)
     return Finding(
         Answer.UNKNOWN,
-        f"it is not known whether 'where: {where}' selects {names(nodes)}",
+        f"it is not known whether 'where: {where}' selects {names(uncertain_nodes)}",
         neutral=early,
         early=early,
         remedy="make these nodes report the fact, or select the targets with 'of'",

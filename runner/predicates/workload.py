@@ -110,25 +110,28 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that a node lacks."""
         losses, total = missing(load), load.acknowledged
-        lost = count(losses.lost)
-        writes = losses.wrong or losses.lost  # a wrong value is reported first
+        lost_count = count(losses.lost)
+        reported_writes = losses.wrong or losses.lost  # a wrong value is reported first
         counterexample = ""
-        if lost:
+        if lost_count:
             problem = "has another value at" if losses.wrong else "is missing at"
             counterexample = (
-                f"{describe_first_write(load, writes, view, problem)}; lost: {lost} of {total} acknowledged"
+                f"{describe_first_write(load, reported_writes, view, problem)}; "
+                f"lost: {lost_count} of {total} acknowledged"
             )
             if losses.unread:
                 counterexample += ", or more: the read-back is incomplete"
             if losses.wrong:
-                counterexample += _quote_mismatch(load, "find", next(affected_writes(load, writes)).readers)
+                counterexample += _quote_mismatch(
+                    load, "find", next(affected_writes(load, reported_writes)).readers
+                )
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
-            causes=_first_write(load, writes) if lost else (),
+            causes=_first_write(load, reported_writes) if lost_count else (),
             coverage=_read_back(load, view),
             caveats=rules.value_caveats(load, "find"),
-            distance=float(lost),
+            distance=float(lost_count),
             unit="requests",
         )
 
@@ -144,20 +147,21 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that were found more than once."""
         duplicated = duplicates(load)
-        total = count(duplicated)
+        duplicate_count = count(duplicated)
         text = (
-            f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; duplicated: {total}"
-            if total
+            f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; "
+            f"duplicated: {duplicate_count}"
+            if duplicate_count
             else ""
         )
         remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
         return Evidence(
             summary="no acknowledged write is duplicated",
             counterexample=text,
-            causes=_first_write(load, duplicated) if total else (),
+            causes=_first_write(load, duplicated) if duplicate_count else (),
             coverage=_read_back(load, view),
             gaps=() if load.detects_duplicates else (Gap("this 'find' cannot detect duplicates", remedy),),
-            distance=float(total),
+            distance=float(duplicate_count),
             unit="requests",
         )
 

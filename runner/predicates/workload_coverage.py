@@ -99,9 +99,11 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
     else:  # reported only if no node is required
         gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
-    nodes = Coverage("nodes", required - len(unread), required, minimum=None if every_node else 1, gap=gap)
+    node_coverage = Coverage(
+        "nodes", required - len(unread), required, minimum=None if every_node else 1, gap=gap
+    )
     if not every_node:
-        return extended(evidence, coverage=[nodes])
+        return extended(evidence, coverage=[node_coverage])
     gaps = [gap] if unread or not required else []
     for stream in load.streams.values():
         if unrecorded := stream.outcomes.count(UNRECORDED, 0, stream.sent):
@@ -110,7 +112,7 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
     # An old journal read each block only once, so a later wipe or reorganization went unseen.
     if load.scans_blocks and not load.has_final_audit:
         gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]
-    return extended(evidence, coverage=[nodes], gaps=gaps)
+    return extended(evidence, coverage=[node_coverage], gaps=gaps)
 
 
 def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span: Span) -> Evidence:
@@ -175,14 +177,14 @@ def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> b
     It has if it shares a finalized block with a node that was never wiped, at or above the height that the
     read-back had reached by ``t``.
     """
-    ledger, reading = view.memory.ledgers.get("finalized"), load.node_read_backs.get(reader)
-    if ledger is None or reading is None or not reading.heights:
+    ledger, read_back = view.memory.ledgers.get("finalized"), load.node_read_backs.get(reader)
+    if ledger is None or read_back is None or not read_back.heights:
         return False
     ledger.flush()
-    others = [
+    unwiped_chains = [
         ledger.latest[other] for other in load.readers if other not in load.wiped and other in ledger.latest
     ]
     return any(
-        height >= reading.height(t) and any(points.get(height) == digest for points in others)
+        height >= read_back.height(t) and any(chain.get(height) == digest for chain in unwiped_chains)
         for height, digest in ledger.latest.get(reader, {}).items()
     )

@@ -100,14 +100,14 @@ def _read_one_workload(
     raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
 ) -> Workload | None:
     """Parse one workload: its ``send`` request or preset, then its register or its read-back requests."""
-    verbatim = _restore_arguments(raw, loc, context)
-    parts = _validate_requests(verbatim, loc, context)
-    if parts is None:
+    with_source_text = _restore_arguments(raw, loc, context)
+    with_parsed_requests = _validate_requests(with_source_text, loc, context)
+    if with_parsed_requests is None:
         return None
-    fields = validate_model(WorkloadFields, parts, loc, context.report, what="'workload'")
+    fields = validate_model(WorkloadFields, with_parsed_requests, loc, context.report, what="'workload'")
     if fields is None:
         return None
-    collect(fields, verbatim, loc, context)
+    collect(fields, with_source_text, loc, context)
     _check_static_selectors(raw, loc, context)
     preset = None
     # ``send`` either names a preset or is a request of its own.
@@ -248,8 +248,7 @@ def _read_custom_lookup(
 ) -> RequestTemplate | None:
     """Parse a custom ``find`` or ``read``, and check its use of ``$key``, ``$hash`` and ``value``.
 
-    ``key`` is ``find`` or ``read``. ``value.json_path`` is the JSON path of the expected value, which a
-    lookup by block height cannot have.
+    ``key`` is ``find`` or ``read``.
     """
     request = parse_request(fields, raw[key], (*loc, key), context)
     if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
@@ -264,8 +263,10 @@ def _read_custom_lookup(
         elif not request.by_height:
             text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
-    value = request.value if request is not None and request.by_height else None
-    if value is not None and (value.json_path or not re.match(r"\$key(?!_base64|_hex)", value.text)):
+    value_in_block = request.value if request is not None and request.by_height else None
+    if value_in_block is not None and (
+        value_in_block.json_path or not re.match(r"\$key(?!_base64|_hex)", value_in_block.text)
+    ):
         text = "in blocks, 'value' is the transaction's text from its key on: write $key or $key=$number"
         context.report.add((*loc, key, "value"), text)
     return request
@@ -278,20 +279,20 @@ def _validate_requests(
 
     Returns the workload with its requests parsed, or None if a request is unusable.
     """
-    with_models = raw
+    with_parsed_requests = raw
     # At the workload's top level, also validate the requests inside its ``register``.
     if requests is _REQUESTS and isinstance(raw, dict) and isinstance(raw.get("register"), dict):
         register = _validate_requests(raw["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
         if register is None:
             return None
-        with_models = {**with_models, "register": register}
-    for key, cls in requests.items():
+        with_parsed_requests = {**with_parsed_requests, "register": register}
+    for key, fields_model in requests.items():
         if isinstance(raw, dict) and isinstance(raw.get(key), dict):
-            validated = validate_model(cls, raw[key], (*loc, key), context.report, what=f"'{key}'")
+            validated = validate_model(fields_model, raw[key], (*loc, key), context.report, what=f"'{key}'")
             if validated is None:
                 return None
-            with_models = {**with_models, key: validated}
-    return with_models
+            with_parsed_requests = {**with_parsed_requests, key: validated}
+    return with_parsed_requests
 
 
 def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
@@ -338,21 +339,25 @@ def load_preset(name: str) -> WorkloadPreset:
 
 
 def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
-    """Parse the requests of a workload preset file; None if they are missing or invalid."""
+    """Parse a workload preset file, adding any problems to the file's report.
+
+    A preset needs ``send``, and a way to check its writes: ``register`` or else ``find``. Return None if one
+    of those is missing or unusable. ``read`` is optional.
+    """
     if not file.has("send", "register" if "register" in file.data else "find"):
         return None
-    data = _restore_arguments(file.data, loc=(), context=file.context)
-    templates: dict[str, RequestTemplate | None] = {}
-    for key, cls in _REQUESTS.items():
-        fields = validate_model(cls, data[key], (key,), file.report) if key in data else None
-        if isinstance(fields, ReadFields):
-            templates[key] = _read_custom_lookup(key, fields, data, (), file.context)
+    sections = _restore_arguments(file.data, loc=(), context=file.context)
+    requests: dict[str, RequestTemplate | None] = {}
+    for key, fields_model in _REQUESTS.items():
+        fields = validate_model(fields_model, sections[key], (key,), file.report) if key in sections else None
+        if isinstance(fields, ReadFields):  # ``find`` or ``read``, which need further checks
+            requests[key] = _read_custom_lookup(key, fields, sections, (), file.context)
         else:
-            templates[key] = (
-                None if fields is None else parse_request(fields, data[key], (key,), file.context)
+            requests[key] = (
+                None if fields is None else parse_request(fields, sections[key], (key,), file.context)
             )
-    send, find = templates["send"], templates["find"]
-    register = _preset_register(file, data, send) if send and "register" in data else None
+    send, find = requests["send"], requests["find"]
+    register = _preset_register(file, sections, send) if send and "register" in sections else None
     if send is None or not (find or register):
         return None
     name = Path(file.name).stem
@@ -363,7 +368,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
         file.tried,
         send,
         find,
-        templates["read"],
+        requests["read"],
         file.text,
         file.ran_against,
         register,
@@ -372,8 +377,14 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
 
 def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:
     """Parse the ``register`` section of a preset file; None if it is invalid."""
-    parts = _validate_requests(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
-    fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
+    with_parsed_requests = _validate_requests(
+        data["register"], ("register",), file.context, _REGISTER_REQUESTS
+    )
+    fields = (
+        None
+        if with_parsed_requests is None
+        else validate_model(RegisterFields, with_parsed_requests, ("register",), file.report)
+    )
     if fields is None:
         return None
     return parse_register(fields, data, send, preset=None, loc=(), context=file.context)

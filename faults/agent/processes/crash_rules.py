@@ -56,27 +56,31 @@ class Exit(NamedTuple):
 
 
 def classify(ended: Exit) -> str:
-    """Classify the exit of a node's child process as a ``CRASH``, a ``HELPER`` ending, or ``UNCERTAIN``.
+    """Classify the exit of a node's child process.
 
-    ``only_program`` means that no other process could be the node's program.
+    Return ``CRASH`` if the node's own program died, ``HELPER`` if the exit is harmless (a set-up step or a
+    shell utility, for example), and ``UNCERTAIN`` if it could be either. The first matching rule decides.
     """
     long_lived = ended.lived_s >= SHORT_LIVED_S
     # Without an exit code, a failure cannot be confirmed.
-    failure_kind = UNCERTAIN if ended.code is None else CRASH
-    # A long-lived process crashed if it was a server, whatever its exit code, or got a fatal signal.
+    crash_if_code_known = UNCERTAIN if ended.code is None else CRASH
+    # Past its start-up, a server should not exit at all, and no process should die of a signal such as
+    # SIGSEGV.
     if long_lived and (ended.listened or ended.code in _FATAL):
         return CRASH
+    # Successful exits and failing shell utilities are routine in a wrapper script.
     if ended.code == 0 or ended.utility:
         return HELPER
-    # It failed, and was evidently the node's program (``known``: by its command line).
+    # The process was the node's program: it listened on a socket, had that program's command line
+    # (``known``), or ran long with no other candidate (``only_program``).
     if ended.listened or ended.known or (ended.only_program and long_lived):
-        return failure_kind
-    # The only candidate for the node's program failed soon after its start. ``repeated``: the previous
-    # failure had the same command line.
+        return crash_if_code_known
+    # The only candidate failed soon after its start, so it may have been a set-up step.
     if ended.only_program and ended.lived_s >= _STARTED_S:
         if ended.code in _FATAL:
             return CRASH
-        return UNCERTAIN if ended.repeated else HELPER  # a crash loop looks like a retried init step
+        # Repeated failures of one command may be a crash loop or a retried set-up step.
+        return UNCERTAIN if ended.repeated else HELPER
     # One of several programs that started together may be part of the node, if it ran long enough.
     min_lifetime_s = _COMPANION_S if ended.node_listens else SHORT_LIVED_S
     started_with_others = ended.early and not ended.alone

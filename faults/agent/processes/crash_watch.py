@@ -164,20 +164,20 @@ class CrashWatch:
                 for process in tree.processes.values():
                     process.paused_s += scanned_at - self._scanned_at
             # The program does not count as missing while the node is down, being terminated, or paused.
-            stopped = (
+            is_absence_expected = (
                 node.must_stop or node.is_exit_expected or node.pid is None or node.desired.status == PAUSED
             )
-            if stopped or any(watched.is_program for watched in tree.processes.values()):
+            if is_absence_expected or any(watched.is_program for watched in tree.processes.values()):
                 tree.program_seen = scanned_at
         self._scanned_at = scanned_at
-        due = [
+        due_for_inspection = [
             (watched, node_tree)
             for node_tree in self._trees.values()
             for watched in node_tree.processes.values()
             if watched.inspect_at <= scanned_at
         ]
         deadline = time.thread_time() + _BUDGET_S
-        for process, tree in sorted(due, key=lambda pair: pair[0].inspect_at):
+        for process, tree in sorted(due_for_inspection, key=lambda pair: pair[0].inspect_at):
             self._inspect(tree, process)
             if time.thread_time() > deadline:
                 break
@@ -247,8 +247,8 @@ class CrashWatch:
         node = tree.node
         # Ignore exits that the agent caused (``released_at`` is when it last killed or released the node's
         # processes), and that of the main process, which is reported elsewhere.
-        by_fault = node.must_stop or node.is_exit_expected or process.seen <= node.released_at
-        if by_fault or process.main or process.pid == node.pid:
+        caused_by_agent = node.must_stop or node.is_exit_expected or process.seen <= node.released_at
+        if caused_by_agent or process.main or process.pid == node.pid:
             return
         exit_facts = tree.describe(process, code)
         kind = classify(exit_facts)

@@ -30,12 +30,12 @@ def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
 
     Relative paths are resolved against ``folder``, and absolute ones are prefixed with ``root``.
     """
-    for previous, argument in zip(["", *arguments], arguments):
+    for previous_argument, argument in zip(["", *arguments], arguments):
         module = argument.replace(".", "/")
-        candidates = [f"{module}.py", f"{module}/__main__.py"] if previous == "-m" else [argument]
-        for name in candidates:
-            path = root + name if name.startswith("/") else os.path.join(folder, name)
-            if not name.startswith("-") and is_program(path):
+        candidates = [f"{module}.py", f"{module}/__main__.py"] if previous_argument == "-m" else [argument]
+        for candidate in candidates:
+            path = root + candidate if candidate.startswith("/") else os.path.join(folder, candidate)
+            if not candidate.startswith("-") and is_program(path):
                 return path
     return ""
 
@@ -48,14 +48,14 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
     for pid in pids:
         proc = f"/proc/{pid}"
         try:
-            name, cwd = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
+            exe_path, cwd = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
             argv = Path(f"{proc}/cmdline").read_bytes().decode(errors="surrogateescape").split("\0")
             # The parent is the second field after the parenthesized command name.
             parent_pid = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1])
             is_child = parent_pid in pids
         except (OSError, IndexError):
             continue
-        yield name, f"{proc}/exe", is_child  # the running file, even if it was replaced on disk
+        yield (exe_path, f"{proc}/exe", is_child)  # the running file, even if it was replaced on disk
         root = f"{proc}/root"
         if script := script_of(argv[1:], root + cwd, root=root):
             yield os.path.normpath(script.removeprefix(root)), script, is_child

@@ -96,9 +96,9 @@ class Nodes:
         A node's processes are normally all those in its network namespace. For a container, a pod or a node
         in a shared namespace, its location lists them instead.
         """
-        chosen = list(nodes)
-        shared_locations = {node.name: location for node in chosen if (location := _shared_location(node))}
-        inodes = [node.location.inode for node in chosen if node.name not in shared_locations]
+        node_list = list(nodes)
+        shared_locations = {node.name: location for node in node_list if (location := _shared_location(node))}
+        inodes = [node.location.inode for node in node_list if node.name not in shared_locations]
         members_by_inode = members(inodes, self._excluded) if inodes else {}
         process_table = cache(partial(all_processes, self._excluded))
         listed_members = {
@@ -109,7 +109,7 @@ class Nodes:
             node.name: listed_members[node.name]
             if node.name in listed_members
             else members_by_inode[node.location.inode]
-            for node in chosen
+            for node in node_list
         }
 
     def listed_pids(self, node: Node) -> list[int] | None:
@@ -334,33 +334,35 @@ class Nodes:
         """
         changed_count = 0
         for node in self.all.values():
-            new, old = wanted.get(node.name, _RUNNING), node.desired
+            new_state, old_state = wanted.get(node.name, _RUNNING), node.desired
             # A node that a crash point has paused stays paused, unless it must go down.
-            if node.name in self.suspended and new.status != DOWN:
-                new = new._replace(status=PAUSED)
-            if new == old:
+            if node.name in self.suspended and new_state.status != DOWN:
+                new_state = new_state._replace(status=PAUSED)
+            if new_state == old_state:
                 continue
-            node.desired = new
+            node.desired = new_state
             # Queue the new disk operations. If the node is already down, they can run at once.
-            self.storage.request(node, [operation for operation in new.disk if operation not in old.disk])
-            if old.status == DOWN and node.task is None:
+            self.storage.request(
+                node, [operation for operation in new_state.disk if operation not in old_state.disk]
+            )
+            if old_state.status == DOWN and node.task is None:
                 self.storage.perform(node)
-            stays_down = new.status == old.status == DOWN
-            is_wipe_added = new.wipe and not old.wipe
+            stays_down = new_state.status == old_state.status == DOWN
+            is_wipe_added = new_state.wipe and not old_state.wipe
             if stays_down and is_wipe_added and node.task is None:
                 self._begin_task(node, self._down_task(node, since))  # a pending task would do the wipe
                 continue
-            if (new.status, new.version) == (old.status, old.version):
+            if (new_state.status, new_state.version) == (old_state.status, old_state.version):
                 continue
             changed_count += 1
-            if new.status != old.status:
-                self._change_status(node, old.status, since)
-            if node.spec.replaceable and (new.version or node.spec.version) == node.version:
+            if new_state.status != old_state.status:
+                self._change_status(node, old_state.status, since)
+            if node.spec.replaceable and (new_state.version or node.spec.version) == node.version:
                 continue  # the node was upgraded before it moved to this host
             # Restart a started node for its new version. One that is or was down gets it at its next start.
             if (
-                new.version != old.version
-                and old.status != DOWN
+                new_state.version != old_state.version
+                and old_state.status != DOWN
                 and node.start_requested
                 and not node.must_stop
             ):
@@ -434,8 +436,8 @@ class Nodes:
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
         # A supervisor is declared, is the only option, or has been seen to restart the node before.
-        supervised = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
-        reported_reason = "supervisor" if supervised and reason != "first" else reason
+        expects_supervisor = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
+        reported_reason = "supervisor" if expects_supervisor and reason != "first" else reason
         on_appeared = partial(self._on_start_result, reported_reason, _ignore_start, node)
         if is_attached and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
             on_appeared(node.pid, None)  # the supervisor has already restarted it
@@ -444,7 +446,7 @@ class Nodes:
             self._emit("awaited", node=node.name, why=reason)
         elif needs_supervisor:
             node.on_external_start = on_appeared
-        elif supervised:
+        elif expects_supervisor:
             await_supervisor(self._loop, node, on_appeared, partial(self.start, node.name, reason))
         else:
             self.start(node.name, reason)
@@ -475,8 +477,7 @@ class Nodes:
 
         def has_pending_operation(node: Node) -> bool:
             """Return whether the agent is still signalling or starting a node."""
-            # The callback is set until a restarted node's process appears. A restart that only a supervisor
-            # can perform (not ``startable``) does not need the agent.
+            # A restart that only a supervisor can perform does not need the agent.
             awaits_agent_restart = node.on_external_start is not None and node.startable
             return node.task is not None or node.starting or awaits_agent_restart
 
@@ -595,7 +596,7 @@ class Nodes:
         return None if main is None or main.stopped else main
 
     def _signal_main(self, node: Node, signum: int, task: Task) -> None:
-        """Signal the main process at once; the passes over /proc find the others."""
+        """Signal the main process at once. Later scans of /proc find the node's other processes."""
         if node.pidfd is None or node.pid is None:
             return
         task.pids.append(node.pid)
@@ -605,10 +606,10 @@ class Nodes:
     def _step_tasks(self) -> None:
         """Advance every node's task with one scan of /proc. Poll again, with backoff, while any remains."""
         self._check_timer = None
-        busy = [candidate for candidate in self.all.values() if candidate.task]
-        members_by_node = self.members(busy)
+        nodes_with_task = [candidate for candidate in self.all.values() if candidate.task]
+        members_by_node = self.members(nodes_with_task)
         scanned_at = now()
-        for node in busy:
+        for node in nodes_with_task:
             task = node.task
             if task is None:
                 continue
@@ -618,8 +619,8 @@ class Nodes:
             if not is_done:
                 continue
             # ``latest`` is set if the task spares newer processes, which may include a new main process.
-            awaits_own_exit = isinstance(task, TerminateTask) and task.latest is None
-            if awaits_own_exit and (node.pid is not None or node.starting):
+            awaits_main_exit = isinstance(task, TerminateTask) and task.latest is None
+            if awaits_main_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
             node.task = None
             node.settled_at = scanned_at

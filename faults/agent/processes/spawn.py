@@ -73,20 +73,31 @@ def spawn(
     it enters. ``first`` and then ``intercept`` run in the child before the identity changes. A ``held``
     child waits before exec until a byte is written to its ``gate`` pipe.
     """
-    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
-    wait_fd, gate_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
+    status_read_fd, status_write_fd = os.pipe2(os.O_CLOEXEC)
+    gate_read_fd, gate_write_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
     pid = os.fork()
     if pid == 0:
-        os.close(read_fd)
-        if gate_fd is not None:
-            os.close(gate_fd)
+        os.close(status_read_fd)
+        if gate_write_fd is not None:
+            os.close(gate_write_fd)
         _exec_child(
-            argv, env, cwd, stdio, namespace, wait_fd, keep, identity, host, first, intercept, write_fd
+            argv,
+            env,
+            cwd,
+            stdio,
+            namespace,
+            gate_read_fd,
+            keep,
+            identity,
+            host,
+            first,
+            intercept,
+            status_write_fd,
         )
-    os.close(write_fd)
-    if wait_fd is not None:
-        os.close(wait_fd)
-    return Child(pid, syscalls.pidfd_open(pid), read_fd, gate_fd)
+    os.close(status_write_fd)
+    if gate_read_fd is not None:
+        os.close(gate_read_fd)
+    return Child(pid, syscalls.pidfd_open(pid), status_read_fd, gate_write_fd)
 
 
 def _exec_child(

@@ -42,7 +42,7 @@ class Spawner:
         self.pid = 0
 
     def start(self, argv: Sequence[str], env: Mapping[str, str], cwd: str | None, log: str | None) -> None:
-        """Start the program; raises OSError with the reason where it cannot be run."""
+        """Start the spawner process and connect to it. Raises OSError if it cannot be run."""
         parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
         with child_sock:
             child_fd = child_sock.fileno()
@@ -74,7 +74,7 @@ class Spawner:
         if self._socket is None:
             forked(0, None, f"{node.name}: the spawner {self._name} has exited (see its log)")
             return
-        read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
+        gate_read_fd, gate_write_fd = os.pipe2(os.O_CLOEXEC)
         spec = node.spec
         request = {
             "name": node.name,
@@ -83,28 +83,28 @@ class Spawner:
             "address": node.location.address,
             "config": node.program().config,
         }
-        self._pending_forks[node.name] = (write_fd, forked)
-        self._unsent.append((json.dumps(request).encode() + b"\n", node.location.namespace, read_fd))
+        self._pending_forks[node.name] = (gate_write_fd, forked)
+        self._unsent.append((json.dumps(request).encode() + b"\n", node.location.namespace, gate_read_fd))
         self._send()
 
     def _send(self) -> None:
         """Send the queued fork requests, each with its namespace and gate descriptors."""
         assert self._socket is not None
         while self._unsent:
-            line, namespace, gate = self._unsent[0]
+            request, namespace_fd, gate_fd = self._unsent[0]
             try:
-                sent = socket.send_fds(self._socket, [line], [namespace, gate])
+                sent_bytes = socket.send_fds(self._socket, [request], [namespace_fd, gate_fd])
             except BlockingIOError:
                 self._loop.when_writable(self._socket.fileno(), self._send)
                 return
             except OSError:
                 self._disconnect()
                 return
-            os.close(gate)
+            os.close(gate_fd)
             self._unsent.popleft()
-            if sent < len(line):  # the descriptors are already sent; block for the short remainder
+            if sent_bytes < len(request):  # the descriptors are already sent; block for the short remainder
                 self._socket.setblocking(True)
-                self._socket.sendall(line[sent:])
+                self._socket.sendall(request[sent_bytes:])
                 self._socket.setblocking(False)
         self._loop.when_writable(self._socket.fileno(), None)
 
@@ -134,12 +134,12 @@ class Spawner:
         self._loop.forget(self._socket.fileno())
         self._socket.close()
         self._socket = None
-        for _, _, gate in self._unsent:
-            os.close(gate)
+        for _, _, gate_fd in self._unsent:
+            os.close(gate_fd)
         self._unsent.clear()
         pending, self._pending_forks = self._pending_forks, {}
-        for name, (gate, on_forked) in pending.items():
-            os.close(gate)
+        for name, (gate_fd, on_forked) in pending.items():
+            os.close(gate_fd)
             on_forked(0, None, f"{name}: the spawner {self._name} exited (see its log)")
         self._on_lost(self._name)
 
@@ -150,7 +150,7 @@ class Spawner:
         self._disconnect()
 
     def close(self) -> None:
-        """End the program by closing its socket."""
+        """Make the spawner exit by closing its socket, without reporting it as lost."""
         if self._socket is not None:
             self._on_lost = lambda _: None
             self._disconnect()

@@ -131,9 +131,9 @@ class StartAudit:
         The crash is reported as uncertain if the counter is unreadable or was reset.
         """
         node = restart.node
-        is_lost, node.is_counter_lost = node.is_counter_lost, False
+        is_counter_lost, node.is_counter_lost = node.is_counter_lost, False
         # ``restart_offset`` is the supervisor's counter minus the agent's exit count, when last aligned.
-        if is_lost or state.restarts is None or node.restart_offset is None:
+        if is_counter_lost or state.restarts is None or node.restart_offset is None:
             self._report_crash(node, None, certain=False)
         elif state.restarts > node.restart_offset + node.exit_count:
             # Without a restart command (``back``), the supervisor also restarts a node that must stay down,
@@ -194,27 +194,31 @@ class StartAudit:
         certain if a child of the supervisor ran the node's or its launcher's command and exited with an
         error. A lineage is a process followed by its ancestors.
         """
-        node, lineage = restart.node, _lineage(restart.node.pid)
+        node, new_lineage = restart.node, _lineage(restart.node.pid)
         # The node counts as supervised unless the agent restarted it, directly or by a host command.
-        is_supervised = not (node.spec.back or os.getpid() in lineage or node.started_at > node.released_at)
-        supervisor = next((pid for pid in lineage[1:] if pid in restart.lineage), None)
+        is_supervised = not (
+            node.spec.back or os.getpid() in new_lineage or node.started_at > node.released_at
+        )
+        supervisor = next((pid for pid in new_lineage[1:] if pid in restart.lineage), None)
         # The launcher is the supervisor's child from which the new main process descends.
-        launcher = restart.children.get(lineage[lineage.index(supervisor) - 1]) if supervisor else None
-        commands = {restart.command, *(launcher.commands if launcher else ())}
+        launcher = (
+            restart.children.get(new_lineage[new_lineage.index(supervisor) - 1]) if supervisor else None
+        )
+        start_commands = {restart.command, *(launcher.commands if launcher else ())}
         suspect_codes: list[int | None] = []
         for pid, child in restart.children.items():
             if child.code is None or pid in self._explained or (is_supervised and child.parent != supervisor):
                 continue
             # Without a supervisor, the command may be another node's. A daemon's launcher exits with code 0.
-            if is_supervised and child.code and commands.intersection(child.commands):
+            if is_supervised and child.code and start_commands.intersection(child.commands):
                 self._report_crash(node, child.code, certain=True)
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):
                 suspect_codes.append(child.code)
         # If events were lost or the successful start went unseen, a failed start may have been missed too.
-        is_complete = self._events is not None and self._events.overflows == restart.overflows
-        may_have_missed_start = launcher is None or not is_complete
-        if is_supervised and lineage and restart.lineage and may_have_missed_start:
+        saw_all_events = self._events is not None and self._events.overflows == restart.overflows
+        may_have_missed_start = launcher is None or not saw_all_events
+        if is_supervised and new_lineage and restart.lineage and may_have_missed_start:
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
             suspect_codes.append(None)
         if suspect_codes:
@@ -222,16 +226,16 @@ class StartAudit:
 
 
 def _lineage(pid: int | None) -> list[int]:
-    """Return a process and its ancestors; nothing if it has ended."""
-    ancestors: list[int] = []
+    """Return the PIDs of a process and its ancestors, nearest first; empty if the process is gone."""
+    lineage: list[int] = []
     with contextlib.suppress(OSError, IndexError):
-        while pid and pid not in ancestors:
+        while pid and pid not in lineage:
             with open(f"/proc/{pid}/stat", "rb") as file:
                 # The parent is the second field after the parenthesized command name.
                 parent = int(file.read().rpartition(b")")[2].split()[1])
-            ancestors.append(pid)
+            lineage.append(pid)
             pid = parent
-    return ancestors
+    return lineage
 
 
 def _may_be_node(child: _Child) -> bool:

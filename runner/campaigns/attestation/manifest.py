@@ -128,20 +128,20 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
     content = FolderContent(path)
     if not path.is_dir():
         raise ManifestError(f"{path}: there is no such folder")
-    is_gate = any(os.path.lexists(path / name) for name in (gates.FILE, gates.TRIALS))
+    is_gate = any(os.path.lexists(path / subpath) for subpath in (gates.FILE, gates.TRIALS))
     content.runs = tuple(_runs(path)) if is_gate else (".",)
     run_metadata: list[dict[str, Any]] = []
-    for name, is_file in _entries(path, ""):
+    for subpath, is_file in _entries(path, ""):
         # A compressed journal is listed and hashed as if it were uncompressed.
-        if name.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / name.removesuffix(".xz")):
-            name = name.removesuffix(".xz")
+        if subpath.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / subpath.removesuffix(".xz")):
+            subpath = subpath.removesuffix(".xz")
         # Schema 0 covers only the core files. Later schemas cover every regular file that is not hidden.
-        is_hidden = "/." in f"/{name}"
+        is_hidden = "/." in f"/{subpath}"
         is_covered = is_file and (known is None or known.schema_ > 0) and not is_hidden
-        if is_covered or _is_core(name) or (known is not None and name in known.files):
-            _hash_file(content, name, run_metadata)
+        if is_covered or _is_core(subpath) or (known is not None and subpath in known.files):
+            _hash_file(content, subpath, run_metadata)
         else:
-            content.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
+            content.uncovered.append(subpath if is_file or not (path / subpath).is_dir() else f"{subpath}/")
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
     if is_gate:
@@ -171,21 +171,21 @@ def write_manifest(path: Path, key: Path | None = None) -> None:
         raise ManifestError(
             f"{path / unhashable[0]}: not a regular file; remove it so that the manifest can be written"
         )
-    text = ""
+    manifest_text = ""
     with suppress(ManifestError):
-        existing, raw = read(path)
+        existing, existing_bytes = read(path)
         existing_metadata = existing.model_dump(include=set(content.metadata))
         if (existing.files, existing_metadata) == (content.files, content.metadata):
-            text = raw.decode()
-    if not text:
+            manifest_text = existing_bytes.decode()
+    if not manifest_text:
         origin = {"seatrial": runner.__version__, "made": datetime.now(UTC).isoformat(timespec="seconds")}
         data = {"schema": SCHEMA, **origin, **content.metadata, "files": content.files}
-        text = json.dumps(data, indent=2, ensure_ascii=False) + "\n"
+        manifest_text = json.dumps(data, indent=2, ensure_ascii=False) + "\n"
         (path / SIGNATURE).unlink(missing_ok=True)
     try:
-        RunDirectory(path).write(path / FILE, text)
+        RunDirectory(path).write(path / FILE, manifest_text)
         if key is not None:
-            signature = signatures.sign(text.encode(), key)
+            signature = signatures.sign(manifest_text.encode(), key)
             RunDirectory(path).write(path / SIGNATURE, signature.decode())
     except DirectoryError as error:
         raise ManifestError(str(error)) from None
@@ -232,25 +232,29 @@ def is_intact(file: Path) -> bool:
     file = file.absolute()
     for folder in file.parents[:3:2]:  # its own folder, then the gate's if the file is in trials/RUN/
         with suppress(ManifestError, KeyError):
-            recorded = read(folder)[0].files[file.relative_to(folder).as_posix()]
-            if recorded == hashlib.sha256(read_bounded(file) or b"").hexdigest():
+            recorded_hash = read(folder)[0].files[file.relative_to(folder).as_posix()]
+            if recorded_hash == hashlib.sha256(read_bounded(file) or b"").hexdigest():
                 return True
     return False
 
 
 def _entries(path: Path, prefix: str) -> Iterator[tuple[str, bool]]:
-    """Yield relative paths, and whether each is a regular file. Only Seatrial's own folders are entered."""
+    """Yield (path relative to ``path``, whether it is a regular file with a printable path) for each entry.
+
+    ``prefix`` is the subfolder to list, with a trailing slash, or "" for ``path`` itself. Subfolders that
+    Seatrial writes (``_FOLDERS``) are listed recursively. Any other folder is yielded as a single entry.
+    """
     try:
         with os.scandir(path / prefix) as listing:
             entries = sorted(listing, key=lambda entry: entry.name)
     except OSError as error:
         raise ManifestError(f"{path / prefix}: cannot be read: {error.strerror}") from None
     for entry in entries:
-        name = prefix + entry.name
-        if entry.is_dir(follow_symlinks=False) and _FOLDERS.fullmatch(name):
-            yield from _entries(path, f"{name}/")
-        elif name not in (FILE, SIGNATURE):
-            yield name, entry.is_file(follow_symlinks=False) and name.isprintable()
+        subpath = prefix + entry.name
+        if entry.is_dir(follow_symlinks=False) and _FOLDERS.fullmatch(subpath):
+            yield from _entries(path, f"{subpath}/")
+        elif subpath not in (FILE, SIGNATURE):  # a manifest cannot cover itself or its signature
+            yield subpath, entry.is_file(follow_symlinks=False) and subpath.isprintable()
 
 
 def _is_inside(name: str) -> bool:
@@ -260,10 +264,16 @@ def _is_inside(name: str) -> bool:
 
 def _is_core(name: str) -> bool:
     """Return whether a path is hashed under every version of the manifest schema."""
-    *run, file = name.split("/")
-    if not run:
-        return file in (*GATE_FILES, *RUN_FILES)
-    return len(run) == 2 and run[0] == gates.TRIALS and run[1] not in ("", ".", "..") and file in RUN_FILES
+    *folders, file_name = name.split("/")
+    if not folders:
+        return file_name in (*GATE_FILES, *RUN_FILES)
+    # In a subfolder, only a path of the form trials/RUN/FILE qualifies.
+    return (
+        len(folders) == 2
+        and folders[0] == gates.TRIALS
+        and folders[1] not in ("", ".", "..")
+        and file_name in RUN_FILES
+    )
 
 
 def _runs(path: Path) -> Iterator[str]:
@@ -326,13 +336,15 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
     metadata: dict[str, Any] = {"scenarios": [], "programs": [], "machines": []}
     while line := journal.readline(MAX_BYTES):
         # Most lines are samples, so check the start of a line before parsing it.
-        name = next((n for n in ("run", "programs") if f'"event":"{n}"'.encode() in line[:120]), None)
-        if name is None:
+        event_name = next((n for n in ("run", "programs") if f'"event":"{n}"'.encode() in line[:120]), None)
+        if event_name is None:
             continue
         with suppress(ValueError, RecursionError, TypeError, KeyError, AttributeError):
             event = json.loads(line)
-            if name == "programs":
-                metadata["programs"] = [_input_entry(p["program"], p["sha256"]) for p in event["programs"]]
+            if event_name == "programs":
+                metadata["programs"] = [
+                    _input_entry(program["program"], program["sha256"]) for program in event["programs"]
+                ]
                 break
             metadata["scenarios"] = [_input_entry(event["scenario"]["name"], event["scenario"]["sha256"])]
             if machine := event.get("machine"):

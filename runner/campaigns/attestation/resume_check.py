@@ -39,15 +39,18 @@ def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: P
     """Return whether a difference from the manifest is one that an earlier resume cannot have caused."""
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
-        return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended
+        return len(rest) > 1 and rest[1] in (
+            *manifest.RUN_FILES,
+            "logs",
+        )  # within a trial that had ended
     # A resume may replace the definition, but keeps a copy that must match the manifest's hash.
     if top_name == state.DEFINITION:
         replaced_definitions = (
             manifest.read_bounded(file) or b"" for file in path.glob(state.REPLACED.format("*"))
         )
         return all(
-            hashlib.sha256(text).hexdigest() != stored_manifest.files[top_name]
-            for text in replaced_definitions
+            hashlib.sha256(definition).hexdigest() != stored_manifest.files[top_name]
+            for definition in replaced_definitions
         )
     if top_name == folder.FILE:
         return not (path / trial_records.FOLDER).is_dir()  # earlier versions kept their records in it

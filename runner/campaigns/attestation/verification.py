@@ -70,18 +70,20 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
     A whole missing or added run is one finding. If all files match, the metadata is compared too.
     """
     omitted = omitted_files(evidence, found)
-    listed = {name: digest for name, digest in evidence.files.items() if name not in omitted}
-    actual = found.files
-    for name, sha256 in listed.items():
-        if name in actual and actual[name] != sha256:
+    listed_hashes = {path: listed_hash for path, listed_hash in evidence.files.items() if path not in omitted}
+    actual_hashes = found.files
+    for path, sha256 in listed_hashes.items():
+        if path in actual_hashes and actual_hashes[path] != sha256:
             yield Finding(
-                name, "changed", "changed" if actual[name] else "changed: damaged or not a regular file"
+                path,
+                "changed",
+                "changed" if actual_hashes[path] else "changed: damaged or not a regular file",
             )
-    for name in _collapse_to_runs(listed.keys() - actual.keys(), actual):
-        yield Finding(name, "missing", "missing")
-    for name in _collapse_to_runs(actual.keys() - listed.keys(), listed):
-        yield Finding(name, "added", "added: not listed in the manifest")
-    if listed != actual:
+    for path in _collapse_to_runs(listed_hashes.keys() - actual_hashes.keys(), actual_hashes):
+        yield Finding(path, "missing", "missing")
+    for path in _collapse_to_runs(actual_hashes.keys() - listed_hashes.keys(), listed_hashes):
+        yield Finding(path, "added", "added: not listed in the manifest")
+    if listed_hashes != actual_hashes:
         return
     fields = evidence.model_dump()
     for key, value in found.metadata.items():
@@ -99,31 +101,37 @@ def verify_results(
     """
     for run in found.runs:
         prefix = "" if run == "." else f"{run}/"
-        journal, scenario, verdict = (
+        journal_path, scenario_path, verdict_path = (
             prefix + name for name in ("journal.jsonl", "scenario.yaml", "verdict.json")
         )
-        is_readable = all(map(found.files.get, (journal, scenario, verdict)))  # each has a hash
-        if not is_readable or {journal, scenario} & set(changed):
+        # A file that is missing or unreadable has no hash.
+        is_readable = all(map(found.files.get, (journal_path, scenario_path, verdict_path)))
+        if not is_readable or {journal_path, scenario_path} & set(changed):
             continue
         difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
         # Only runs of earlier versions lack ``inputs.json``.
         if difference and (is_serious or f"{prefix}inputs.json" in found.files):
-            yield Finding(verdict, "untrue", difference)
+            yield Finding(verdict_path, "untrue", difference)
         elif difference:
-            notes.append(f"{verdict} is from an earlier version of Seatrial; {difference}")
+            notes.append(f"{verdict_path} is from an earlier version of Seatrial; {difference}")
     # A gate's decision is checked only if every file could be hashed.
     if found.files.get(gates.FILE) and all(found.files.values()):
         yield from _verify_gate(found, allow_exec=allow_exec)
 
 
 def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:
-    """Collapse paths to their run folder if ``others`` has no file in that folder."""
-    other_runs = set(map(_run_of, others))
-    collapsed: set[str] = set()
-    for name in names:
-        run = _run_of(name)
-        collapsed.add(run if run and run not in other_runs else name)
-    return sorted(collapsed)
+    """Return the paths to report, so that a wholly missing or added run appears once, not once per file.
+
+    Two file listings are being compared: the manifest and the folder. ``names`` has the paths that only one
+    listing contains, and ``others`` is the opposite listing (path → hash). A path is replaced by its run
+    folder if the opposite listing has no file of that run.
+    """
+    runs_in_opposite_listing = set(map(_run_of, others))
+    reported_paths: set[str] = set()
+    for path in names:
+        run_folder = _run_of(path)
+        reported_paths.add(run_folder if run_folder and run_folder not in runs_in_opposite_listing else path)
+    return sorted(reported_paths)
 
 
 def _run_of(name: str) -> str:
@@ -137,21 +145,24 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
     It is serious if the stored verdict hides a violation, or if the run cannot be judged.
     """
     try:
-        original = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
+        stored_verdict = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
         scenario = stored_scenario(read_bounded(run / "scenario.yaml") or b"", allow_exec=allow_exec)
         if scenario.unavailable:
             raise ValueError(scenario.unavailable[0])
         recomputed = judge(scenario, Reader(run / "journal.jsonl"))
-        stored, derived = _comparable_results(original), _comparable_results(recomputed)
+        stored_results, recomputed_results = (
+            _comparable_results(stored_verdict),
+            _comparable_results(recomputed),
+        )
     except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
         return f"the run cannot be judged again: {error}", True
-    if original.verdict != recomputed.verdict:
+    if stored_verdict.verdict != recomputed.verdict:
         return (
-            f"the verdict recomputed from the journal is {recomputed.verdict}, not {original.verdict}",
+            f"the verdict recomputed from the journal is {recomputed.verdict}, not {stored_verdict.verdict}",
             recomputed.verdict == "violated",
         )
-    for name in {**derived, **stored}:
-        old, new = stored.get(name), derived.get(name)
+    for name in {**recomputed_results, **stored_results}:
+        old, new = stored_results.get(name), recomputed_results.get(name)
         if old != new:
             return (
                 f"recomputed from the journal, '{name}' is {_format_result(new)}, not {_format_result(old)}",
@@ -191,10 +202,10 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
     except gates.GateFolderError as error:
         yield Finding(gates.FILE, "untrue", str(error))
         return
-    unlisted = {r.run: r for r in derived.history.results}
+    unmatched_by_run = {r.run: r for r in derived.history.results}
     for result in (r for r in stored.results if r.run):
         run = f"{gates.TRIALS}/{result.run}"
-        recomputed = unlisted.pop(result.run, None)
+        recomputed = unmatched_by_run.pop(result.run, None)
         if recomputed is None:
             yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
         elif _comparable_fields(recomputed) != _comparable_fields(result):
@@ -204,7 +215,7 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
             )
             yield Finding(gates.FILE, "untrue", text)
     # ``gate.json`` may omit only held trials.
-    for result in (r for r in unlisted.values() if r.run and not r.held):
+    for result in (r for r in unmatched_by_run.values() if r.run and not r.held):
         yield Finding(
             gates.FILE, "untrue", f"it omits {gates.TRIALS}/{result.run}, which is {result.outcome}"
         )

@@ -57,7 +57,11 @@ def request(
 def _exchange(
     connection: socket.socket, run: Folder, message: Mapping[str, Any] | None, within_s: float | None
 ) -> Mapping[str, Any]:
-    """Connect and send ``message``, or half-close if it is None; return the reply."""
+    """Connect, send ``message`` and return the reply. Raises ControlError.
+
+    If ``message`` is None, half-close the already open connection instead, which ends its session.
+    ``within_s`` is the socket's timeout, or None for no timeout.
+    """
     try:
         connection.settimeout(within_s)
         if message is None:
@@ -110,10 +114,16 @@ class ControlSession:
     """
 
     def __init__(self, run: Folder) -> None:
+        """Connect to the live network in the run directory ``run``, and open a session.
+
+        ``whose`` is the random session ID, with which requests mark their steps as this session's. The
+        connection stays open, because closing it ends the session.
+        """
         self.whose = os.urandom(8).hex()
         self._run = run
         self._link = socket.socket(socket.AF_UNIX)
         try:
+            # Wait for the reply without a timeout.
             self.begin_reply = _exchange(self._link, run, {"do": "begin", "whose": self.whose}, None)
         except BaseException:
             self._link.close()

@@ -123,8 +123,10 @@ class KubernetesDriver(FoundDriver):
         # Report the pods in which the node's container cannot be identified.
         ambiguous_nodes = [name for name, container in self._containers.items() if container is None]
         for name in ambiguous_nodes:
-            names = list(self._discovered.pods[name].declared_images)
-            on_event({"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": names})
+            container_names = list(self._discovered.pods[name].declared_images)
+            on_event(
+                {"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": container_names}
+            )
         exits = PodExits(audit, self._discovered.pods, self._containers)
         if "deployment" in self.network.place:  # this run deployed the pods, so any earlier exit counts
             audit.report_deployment_exits(exits.exited_nodes)
@@ -250,13 +252,13 @@ class KubernetesDriver(FoundDriver):
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         """Return the agent's selector for a node. Raises NetworkError if its container is missing."""
         pod = self._pods[node.name]
-        find = self._find_in(node.name, pod)
-        if not find:
+        selector = self._find_in(node.name, pod)
+        if not selector:
             raise NetworkError(
                 f"pod {pod.name} has no container that matches 'find.container'; it has "
                 f"{', '.join(pod.containers)}"
             )
-        return find
+        return selector
 
     def _find_in(self, name: str, pod: Pod) -> dict[str, str]:
         """Return the agent's selector for the pod, or for the container that is the node.
@@ -274,10 +276,10 @@ class KubernetesDriver(FoundDriver):
         A hostNetwork pod is pinned to its pod IPs.
         """
         pod = self._pods[node.name]
-        extra = {"addresses": [*pod.addresses]} if pod.host_network else {}
+        address_field = {"addresses": [*pod.addresses]} if pod.host_network else {}
         return {
             **super()._described(node),
-            **extra,
+            **address_field,
             "supervised": True,
             "container": self._containers[node.name],
         }
@@ -285,21 +287,24 @@ class KubernetesDriver(FoundDriver):
     # -- pod replacement
 
     def _handle_event(self, event: Event) -> None:
-        """Forward an agent's event, after starting any work that it calls for in a new thread.
+        """Forward an agent's event, and react to a node that awaits its restart or a host that reconnects.
 
-        This runs in a link's thread, which must not block.
+        Each reaction makes blocking requests, so it gets its own thread: the calling thread reads an agent's
+        connection and must not block.
         """
         # The agent waits for the cluster to restart a node.
         if event["event"] == "awaited":
             replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
-            # Either replace the whole pod, or only skip its CrashLoopBackOff.
+            # With 'restart: pod', a ``restart`` fault replaces the whole pod. Otherwise the kubelet restarts
+            # the container, and the pod is replaced only to skip a CrashLoopBackOff.
             restart_node = self._replace_restarted_pod if replaces_pod else self._skip_restart_backoff
             threading.Thread(target=restart_node, args=(event["node"],), daemon=True).start()
-        # A host has reconnected: report the pod changes that could not be delivered meanwhile.
+        # A host has reconnected (``back`` is the time of that). Retry the pod changes that could not be
+        # delivered to an agent.
         elif event["event"] == "link" and event["back"] is not None:
-            unreported, self._unreported = self._unreported, {}
-            for name, pod in unreported.items():
-                threading.Thread(target=self._pod_changed, args=(name, pod), daemon=True).start()
+            undelivered_pods, self._unreported = self._unreported, {}
+            for node_name, pod in undelivered_pods.items():
+                threading.Thread(target=self._pod_changed, args=(node_name, pod), daemon=True).start()
         self._on_event(event)
 
     def _replace_restarted_pod(self, name: str) -> None:
@@ -331,8 +336,8 @@ class KubernetesDriver(FoundDriver):
         try:
             if pod is None or pod.host == self.link.host_of(name):
                 # The host is the same. Send its agent the new selector, or None if there is nothing to find.
-                find = pod and self._find_in(name, pod)
-                self.link.request("refind", nodes={name: find or None})
+                selector = pod and self._find_in(name, pod)
+                self.link.request("refind", nodes={name: selector or None})
             else:
                 self._move(name, pod)
         except (NetworkError, LinkError, OSError) as error:
@@ -364,14 +369,19 @@ class KubernetesDriver(FoundDriver):
 
 
 def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) -> AgentPods:
-    """Prepare a run's agents without creating pods. Raises NetworkError if creation would fail."""
+    """Check that a run's agent pods can be created, and return their manager. No pod is created yet.
+
+    Raises NetworkError for the first missing RBAC permission, or if a server-side dry run fails.
+    """
+    # ``mechanism`` is set if Chaos Mesh applies the link faults, which needs further permissions.
     settings, mechanism = network.place, network.place.get("mechanism")
-    namespace, option = str(settings["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
-    for missing_permission in rbac.missing(
-        cluster, namespace, agent_namespace(settings), mechanism=mechanism
-    ):
+    namespace, mechanism_flag = (
+        str(settings["namespace"]),
+        f" --mechanism {mechanism}" if mechanism else "",
+    )
+    for denial in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
         raise NetworkError(
-            f"{missing_permission}: 'seatrial kube plan-rights{option}' prints the required RBAC rules"
+            f"{denial}: 'seatrial kube plan-rights{mechanism_flag}' prints the required RBAC rules"
         )
     agents = AgentPods(cluster, settings, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
