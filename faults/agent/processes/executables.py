@@ -55,7 +55,7 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
             is_child = parent_pid in pids
         except (OSError, IndexError):
             continue
-        yield (exe_path, f"{proc}/exe", is_child)  # the running file, even if it was replaced on disk
+        yield exe_path, f"{proc}/exe", is_child  # the running file, even if it was replaced on disk
         root = f"{proc}/root"
         if script := script_of(argv[1:], root + cwd, root=root):
             yield os.path.normpath(script.removeprefix(root)), script, is_child

@@ -39,10 +39,7 @@ def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: P
     """Return whether a difference from the manifest is one that an earlier resume cannot have caused."""
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
-        return len(rest) > 1 and rest[1] in (
-            *manifest.RUN_FILES,
-            "logs",
-        )  # within a trial that had ended
+        return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended
     # A resume may replace the definition, but keeps a copy that must match the manifest's hash.
     if top_name == state.DEFINITION:
         replaced_definitions = (
