@@ -42,16 +42,16 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
         return []
     # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
-    subjects = [subject(leaf) for leaf in leaves(track.that)]
+    labels = [subject(leaf) for leaf in leaves(track.that)]
     return [
         replace(
             detail,
-            condition=condition.condition,
-            fact=condition.fact,
-            pattern=condition.pattern,
+            condition=label.condition,
+            fact=label.fact,
+            pattern=label.pattern,
             reason=failure.reason,
         )
-        for condition in subjects
+        for label in labels
         for detail in details
     ]
 

@@ -85,10 +85,12 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
         excuse = "retried"
     elif deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
-    count = f" {len(later) + 1} times, first" if later else ""
+    repeats_text = f" {len(later) + 1} times, first" if later else ""
     exit_code = "" if code is None else f"exit code {code}"
     cause = ": ".join(filter(None, (exit_code, first["text"])))
-    text = f"{_subject(first)} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
+    text = (
+        f"{_subject(first)} failed{repeats_text} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
+    )
     at_s = first["t"] - (zero or 0.0)
     may_retry = bool(events[-1].get("may_retry"))
     return ContainerFailure(

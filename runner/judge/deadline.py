@@ -93,11 +93,11 @@ def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleRes
     Neither time nor a fault excuses such an event. A failure that is only due to a silent node
     (``silent_since``) is not one.
     """
-    tail = _tail(samples) if track.is_irreversible else []
+    since_last_met = _tail(samples) if track.is_irreversible else []
     return next(
         (
             sample
-            for sample in tail
+            for sample in since_last_met
             if sample.answer is Answer.VIOLATED and sample.finding.silent_since is None
         ),
         None,
@@ -159,9 +159,9 @@ def _fails_at_the_end(frame: Frame, samples: Sequence[SampleResult]) -> bool:
     The failure must last until the deadline (``frame.limit``) or longer, and must not end in a gap. The time
     from which another fault excuses it (``frame.disturbed``) does not count towards its length.
     """
-    tail = _tail(samples)
-    failures = [sample for sample in tail if sample.answer is Answer.VIOLATED]
-    if not failures or tail[-1].is_gap or failures[-1].t < frame.limit:
+    since_last_met = _tail(samples)
+    failures = [sample for sample in since_last_met if sample.answer is Answer.VIOLATED]
+    if not failures or since_last_met[-1].is_gap or failures[-1].t < frame.limit:
         return False
     unexcused_s = min(failures[-1].t, frame.disturbed) - failures[0].t
     return exceeds_resolution(unexcused_s, frame.sample_s)
@@ -271,15 +271,15 @@ def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold)
     caveats: tuple[str, ...] = ()
     if hold.relapse:
         caveats += (f"the condition was first met {_when(frame, hold.relapse.met_at)}, but did not last",)
-    relapses = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
-    if brief := [t for t in relapses if t < frame.disturbed]:
+    failure_times = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
+    if brief := [t for t in failure_times if t < frame.disturbed]:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_when(frame, brief[0])}",)
     # Mention the other fault only if it became active at least one sample before the window closed.
     if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
-        excused = len(relapses) - len(brief)
+        excused_count = len(failure_times) - len(brief)
         caveats += (
             f"a relapse does not count once '{frame.others.excusing}' is active"
-            + (f"; the condition then failed in {excused} samples" if excused else ""),
+            + (f"; the condition then failed in {excused_count} samples" if excused_count else ""),
         )
     if frame.cut_short:
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
@@ -288,21 +288,26 @@ def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold)
 
 
 def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
-    """Return the violation for a missed deadline (``frame.limit``), noting the longest pass begun by then."""
+    """Return the violation of a condition that did not recover by its deadline (``frame.limit``).
+
+    If the condition was met for a while, beginning by the deadline, the reason also says why that was no
+    recovery: the longest such period was shorter than the hold, or lacked the required progress.
+    """
     frame, failure = window.frame, _failure_at_deadline(window.frame, samples)
     met_periods = rules.runs(samples, lambda sample: sample.answer is Answer.HELD)
     longest_met_s = max(
-        (run[-1].t - run[0].t for run in met_periods if run[0].t <= frame.limit + EPSILON), default=0.0
+        (period[-1].t - period[0].t for period in met_periods if period[0].t <= frame.limit + EPSILON),
+        default=0.0,
     )
-    held_text = (
+    hold_note = (
         f" (it held for {longest_met_s:.1f} s at most, {frame.hold_s:g} s wanted)"
         if longest_met_s > 0
         else ""
     )
-    # The condition was met for long enough, so the recovery must have lacked the required progress.
+    # A period as long as the hold is rejected only for a lack of the required progress.
     if longest_met_s >= frame.hold_s > 0:
-        held_text = " (progress did not last)"
-    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held_text}"
+        hold_note = " (progress did not last)"
+    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{hold_note}"
     return _violated(f"{text}: {failure.finding.reason}{_late_recovery_text(window)}", failure)
 
 
@@ -312,24 +317,26 @@ def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) ->
     It is a violation, or unknown if another fault may have caused the relapse.
     """
     frame = window.frame
-    after_loss = [sample for sample in samples if sample.t >= lost.lost_at]
-    failure = _failure_at_deadline(frame, after_loss)
-    met_again_at = next((sample.t for sample in after_loss if sample.answer is Answer.HELD), None)
-    end = "the end of the window" if met_again_at is None else f"{met_again_at - frame.opens:.1f} s"
+    since_relapse = [sample for sample in samples if sample.t >= lost.lost_at]
+    failure = _failure_at_deadline(frame, since_relapse)
+    met_again_at = next((sample.t for sample in since_relapse if sample.answer is Answer.HELD), None)
+    end_text = "the end of the window" if met_again_at is None else f"{met_again_at - frame.opens:.1f} s"
     text = (
-        f"met {_when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}: "
+        f"met {_when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end_text}: "
         f"{failure.finding.reason}"
     )
-    last_failure = max(sample.t for sample in after_loss if sample.answer is Answer.VIOLATED)
-    if cause := next(
+    last_failure_at = max(sample.t for sample in since_relapse if sample.answer is Answer.VIOLATED)
+    if suspected_fault := next(
         (
             disturbance.fault
             for disturbance in frame.others.disturbances
-            if disturbance.explains(lost.lost_at, last_failure)
+            if disturbance.explains(lost.lost_at, last_failure_at)
         ),
         "",
     ):
-        return unknown(f"{text}; '{cause}' may have caused that", f"add '{cause}' to 'despite'")
+        return unknown(
+            f"{text}; '{suspected_fault}' may have caused that", f"add '{suspected_fault}' to 'despite'"
+        )
     return _violated(text + _late_recovery_text(window), failure)
 
 

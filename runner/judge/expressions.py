@@ -52,9 +52,9 @@ def _evaluate(expression: That, view: View) -> Finding:
             _evaluate(expression.inner, replace(view, first_onset=None, negated=not view.negated))
         )
     try:
-        if filtered := _targets_with_where(expression):
+        if filtered_targets := _targets_with_where(expression):
             return over_selections(
-                filtered, view, partial(_decide, expression), cumulative=is_cumulative(expression)
+                filtered_targets, view, partial(_decide, expression), cumulative=is_cumulative(expression)
             )
         return _decide(expression, view)
     except Exception as e:
@@ -69,14 +69,14 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
     """Collect the evidence of one bound or predicate, by layer where that applies, and derive its result."""
     if isinstance(leaf, Is):
         needs = needs_of(leaf.bound, leaf.graph)
-        merged, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
-        return soundness.decide(merged, view, needs)
+        merged_evidence, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
+        return soundness.decide(merged_evidence, view, needs)
     # A predicate that was written for the earlier ``judge`` interface derives its own result.
     if earlier_predicates.uses_judge(type(check := leaf.predicate)):
         return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
-        merged, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
-        return soundness.decide(merged, view, needs)
+        merged_evidence, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
+        return soundness.decide(merged_evidence, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
@@ -338,8 +338,8 @@ def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
 def random_facts(scenario: Scenario) -> frozenset[str]:
     """Return the facts that ``observe`` or its presets declare to rise at random intervals."""
     network = scenario.network
-    lists = (network.observe, *(group.observe for group in network.groups))
-    return frozenset(fact for queries in lists for query in queries or () for fact in query.random)
+    query_lists = (network.observe, *(group.observe for group in network.groups))
+    return frozenset(fact for queries in query_lists for query in queries or () for fact in query.random)
 
 
 def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:

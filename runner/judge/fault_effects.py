@@ -58,14 +58,18 @@ def _delays(
 
 
 def _postponements(index: JournalIndex, occurrence: Occurrence) -> Iterator[tuple[str, str]]:
-    """Yield a description and a remedy if the step could only be scheduled well after its due time."""
+    """Yield a description and a remedy if the occurrence began too long after its planned time.
+
+    A ``postponed`` event has the time at which a step was ``due``, and the later ``start`` that it was given.
+    A step that is tied to a protocol time, such as an epoch, is allowed less delay than other steps.
+    """
     for event in index.effects:
         if event["event"] == "postponed" and event["step"] == occurrence.step:
-            late_s = occurrence.start - event["due"]
-            allowed_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
-            # The event belongs to this occurrence only if their start times agree.
-            if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
-                reason = f"it began {late_s:.1f} s after its planned time"
+            delay_s = occurrence.start - event["due"]
+            allowed_delay_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
+            # The event names only the step, which may repeat, so match the occurrence by its start time.
+            if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and delay_s > allowed_delay_s:
+                reason = f"it began {delay_s:.1f} s after its planned time"
                 if event["due"] < index.start:
                     yield (
                         f"{reason}, which was before the steady state",
@@ -85,9 +89,9 @@ def _late_injections(
     """
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
-        allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
-        if (late_s := _applied_at(index, occurrence, interval) - interval.start) > allowed_s:
-            yield f"it was applied {late_s:.1f} s late", CHECK_LOAD
+        allowed_delay_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
+        if (delay_s := _applied_at(index, occurrence, interval) - interval.start) > allowed_delay_s:
+            yield f"it was applied {delay_s:.1f} s late", CHECK_LOAD
 
 
 def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
@@ -148,28 +152,28 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     Return the problem, or an empty string. A target reached its limit if it came close to it, had an
     allocation failure, or crashed.
     """
-    peak = 0
+    peak_bytes = 0
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
         limits = index.model_timeline.state((interval.start + end) / 2).get("limits", {})
         nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
         for node in nodes:
-            resources = limits.get(node, {}).keys()
-            if "memory" not in resources or (
-                len(resources) > 1 and _owns_other_limit(index, occurrence, node)
+            limited_resources = limits.get(node, {}).keys()
+            if "memory" not in limited_resources or (
+                len(limited_resources) > 1 and _owns_other_limit(index, occurrence, node)
             ):
                 return ""
             samples = (event["nodes"].get(node) for event in index.usages)
             for sample in (usage for usage in samples if usage and interval.start <= usage["at"] <= end):
-                used = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
-                if sample.get("memory_failures") or used >= NEAR_LIMIT * limits[node]["memory"]:
+                used_bytes = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
+                if sample.get("memory_failures") or used_bytes >= NEAR_LIMIT * limits[node]["memory"]:
                     return ""
-                peak = max(peak, used)
+                peak_bytes = max(peak_bytes, used_bytes)
             if any(
                 crash.node == node and interval.start <= crash.t <= end for crash in index.processes.crashes
             ):
                 return ""  # an OOM kill can precede the first sample
-    return f"no target reached the memory limit; peak usage was {format_bytes(peak)}"
+    return f"no target reached the memory limit; peak usage was {format_bytes(peak_bytes)}"
 
 
 def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:

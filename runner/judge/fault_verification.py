@@ -114,27 +114,31 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     intervals = [_clip(index, interval) for interval in occurrence.intervals if interval.start < index.closed]
     if not intervals:
         return Proof(occurrence, (), None, None, "the run ended before the fault began", ended_by)
-    reachable = _reachable_part(index, occurrence)
-    if occurrence.targets and not reachable.targets:
+    reachable_part = _reachable_part(index, occurrence)
+    if occurrence.targets and not reachable_part.targets:
         return _until_lost(index, occurrence, intervals, ended_by)
-    verified = tuple(_verify_interval(index, reachable, interval) for interval in intervals)
+    verified = tuple(_verify_interval(index, reachable_part, interval) for interval in intervals)
     wipes = wipe_evidence(index, occurrence)
     # Evidence of whether the fault stayed in place: its removal by others, escaped nodes and disk wipes.
-    lapses = (*_lapses(index, occurrence, intervals), *escape_evidence(index, occurrence, intervals), *wipes)
-    evidence = _claim_evidence(verified) + lapses
-    effective, reason = _overall(occurrence, verified, lapses)
+    continuity_evidence = (
+        *_lapses(index, occurrence, intervals),
+        *escape_evidence(index, occurrence, intervals),
+        *wipes,
+    )
+    evidence = _claim_evidence(verified) + continuity_evidence
+    effective, reason = _overall(occurrence, verified, continuity_evidence)
     if effective is not True:
         reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
     healed, heal_problem = _healed(index, occurrence, verified)
     # A confirmed fault becomes unverified if a target was unreachable, a wipe is unverified, or the fault did
     # not touch the nodes.
-    if effective and (gap := _unreachable_reason(index, occurrence, intervals[0].start)):
-        effective, reason = None, gap
-    if effective and (gap := unverified_wipe(occurrence, wipes)):
-        effective, reason = None, gap
+    if effective and (unverified_reason := _unreachable_reason(index, occurrence, intervals[0].start)):
+        effective, reason = None, unverified_reason
+    if effective and (unverified_reason := unverified_wipe(occurrence, wipes)):
+        effective, reason = None, unverified_reason
     remedy = ""
-    if effective and (missing := missing_effect(index, occurrence, intervals)):
-        missing_evidence, remedy = missing
+    if effective and (no_effect := missing_effect(index, occurrence, intervals)):
+        missing_evidence, remedy = no_effect
         effective = None
         reason = missing_evidence.seen
         evidence = (*evidence, missing_evidence)
@@ -282,13 +286,13 @@ def _overall(
         return None, "the fault declares no measurable effect"
     for verified_interval in verified:
         for claim in _claims(occurrence, verified_interval):
-            measured = dict(verified_interval.measured).get(claim)
-            if measured is None:
+            claim_result = dict(verified_interval.measured).get(claim)
+            if claim_result is None:
                 return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"
-            if measured.effective is None:
-                return None, measured.why or "the fault's effect was not measured"
-            if not measured.effective:
-                return False, measured.why or f"the measurement of '{claim}' showed no effect"
+            if claim_result.effective is None:
+                return None, claim_result.why or "the fault's effect was not measured"
+            if not claim_result.effective:
+                return False, claim_result.why or f"the measurement of '{claim}' showed no effect"
     return True, ""
 
 
@@ -316,10 +320,10 @@ def _lapses(
     """Return evidence that the fault was removed externally while it should have been active."""
     evidence: dict[tuple[str, str, float], records.Evidence] = {}
     # The names under which the agents' ``lapsed`` events report the mechanisms of this fault.
-    kinds = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
+    mechanisms = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
     for event in index.lapses:
         node = event.get("node")
-        if event.get("what") not in kinds or (node and node not in occurrence.involved_nodes):
+        if event.get("what") not in mechanisms or (node and node not in occurrence.involved_nodes):
             continue
         start = float(event.get("from") or event["t"])
         end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)
@@ -328,10 +332,10 @@ def _lapses(
             overlap_s = overlap_end - max(start, interval.start)
             if overlap_s <= 0:
                 continue
-            until = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"
-            where = f" at {node}" if node else ""
+            until_text = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"
+            node_text = f" at {node}" if node else ""
             detail = f" ({event['detail']})" if event.get("detail") else ""
-            finding = f"missing{where} from {start - index.start:.2f} s {until}{detail}"
+            finding = f"missing{node_text} from {start - index.start:.2f} s {until_text}{detail}"
             # The report of a lapse's end replaces the report of its start.
             evidence[str(event.get("what")), str(node), start] = records.Evidence(
                 f"{event['what']} in the kernel", "present throughout the fault", finding, start, False

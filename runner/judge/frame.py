@@ -18,11 +18,10 @@ class Frame:
     occurrence: str
     opens: float
     limit: float
-    """The latest start of the hold."""
+    """The deadline of a recovery: the latest time at which its hold may start."""
     closes: float
     hold_s: float
     fault_began_at: float
-    """When the fault began."""
     spans: tuple[Span, ...]
     """The times in which samples count."""
     why_unknown: str = ""

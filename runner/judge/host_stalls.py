@@ -139,11 +139,11 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
     for event in index.stalls:
         start, end = float(event["from"]), float(event["to"])
         # Pressure is measured for the whole host, so it includes that of a node with an injected limit.
-        injected = any(
+        overlaps_resource_limit = any(
             interval.start <= end and start <= (inf if interval.end is None else interval.end)
             for interval in limited_intervals
         )
-        if not (injected and event.get("cause") in ("io", "memory")):
+        if not (overlaps_resource_limit and event.get("cause") in ("io", "memory")):
             yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
     sample_s = index.every()
     # A gap in the samples begins when the next sample was due.
@@ -162,11 +162,11 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
 def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
     """Cut stalls into consecutive pieces. Where stalls overlap, the one that loses more time counts."""
     # Sweep over all start and end times, keeping the stalls that cover the current piece.
-    waiting = sorted(stalls, reverse=True)
+    upcoming = sorted(stalls, reverse=True)
     active: list[Stall] = []
     for start, end in pairwise(sorted({t for stall in stalls for t in (stall.start, stall.end)})):
-        while waiting and waiting[-1].start <= start:
-            active.append(waiting.pop())
+        while upcoming and upcoming[-1].start <= start:
+            active.append(upcoming.pop())
         if active := [stall for stall in active if stall.end >= end]:
             lost_s = max(stall.lost_in(start, end) for stall in active)
             # Prefer a measured cause to "unobserved".
@@ -262,11 +262,11 @@ class StallReview:
         if extended is not None and not window.hold.complete:
             if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
                 return resolution
-            retried = _resolve_without(extended, self._explained_failures)
+            without_stalls = _resolve_without(extended, self._explained_failures)
         else:
-            retried = _resolve_without(window, self._explained_failures)
-        if retried.answer is Answer.VIOLATED:
-            return resolution if window.phase == "after" else retried
+            without_stalls = _resolve_without(window, self._explained_failures)
+        if without_stalls.answer is Answer.VIOLATED:
+            return resolution if window.phase == "after" else without_stalls
         text = f"{resolution.reason}; not counted as a violation, because"
         return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
 
@@ -416,14 +416,16 @@ class StallReview:
         """Return whether a fact, such as a Raft term, changed only in stalls and their aftermath."""
         # A change may be seen up to one poll after it happened.
         lag_s = self._memory.visibility.poll_interval_s(fact)
-        spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
-        changes = [
+        disrupted_spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
+        change_times = [
             t
             for node in window.nodes
             for (_, old), (t, new) in pairwise(self._memory.values(fact, node, window.frame.opens))
             if old != new and t <= window.end
         ]
-        return bool(changes) and all(any(start <= t <= end for start, end in spans) for t in changes)
+        return bool(change_times) and all(
+            any(start <= t <= end for start, end in disrupted_spans) for t in change_times
+        )
 
     def _explains_shortfall(self, window: Window, predicate: Predicate | None, finding: Finding) -> bool:
         """Return whether the disrupted part of a window explains a total that was not reached in it.
@@ -432,8 +434,8 @@ class StallReview:
         window.
         """
         start, end = _onset(window), window.end
-        spans = self._stalls.disruptions()
-        free_fraction = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
+        disrupted_spans = self._stalls.disruptions()
+        free_fraction = self._stalls.free_s(start, end, disrupted_spans) / max(end - start, EPSILON)
         if predicate and (rise := predicate.required_rise()) and rise.gain:
             gained = rise.gain - (finding.distance or 0.0)
             # If less than half of the window was undisrupted, the gain proves nothing. Otherwise extrapolate
@@ -468,14 +470,14 @@ class StallReview:
         """
         if not _expects_idleness(track.that):
             return False
-        frame, spans = window.frame, self._stalls.disruptions()
+        frame, disrupted_spans = window.frame, self._stalls.disruptions()
         (predicate,) = predicates(track.that)
         needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(predicate))
         # In an ``after`` window, the time just before it opens counts too.
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
         disrupted_s = sum(
             max(0.0, min(disrupted_to, window.end) - max(disrupted_from, start))
-            for disrupted_from, disrupted_to in spans
+            for disrupted_from, disrupted_to in disrupted_spans
         )
         return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
 
@@ -504,17 +506,17 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
                 track.last = gap
         # The conjunction's track, if there is one, precedes the members. It fails only where a member still
         # does.
-        for joint in tracks[: -len(window.member_tracks)]:
-            joint.sample_results = [
+        for joint_track in tracks[: -len(window.member_tracks)]:
+            joint_track.sample_results = [
                 SampleResult(sample.t, gap)
                 if sample.answer is Answer.VIOLATED and sample.t not in remaining_failures
                 else sample
-                for sample in joint.sample_results
+                for sample in joint_track.sample_results
             ]
         return resolve(window)
     finally:
-        for track, (marks, last) in zip(tracks, saved, strict=True):
-            track.sample_results, track.last = marks, last
+        for track, (sample_results, last) in zip(tracks, saved, strict=True):
+            track.sample_results, track.last = sample_results, last
 
 
 def _onset(window: Window) -> float:

@@ -31,8 +31,10 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
     for node, (first, *later) in by_node.items():
         at_s = first.t - index.start
         when = f"at {at_s:.1f} s" if at_s >= 0 and index.zero is not None else "before the steady state"
-        count = f" {len(later) + 1} times, first" if later else ""
-        yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how})", first.text)
+        repeats_text = f" {len(later) + 1} times, first" if later else ""
+        yield Incident(
+            "crash", at_s, (node,), f"{node} crashed{repeats_text} {when} ({first.how})", first.text
+        )
     for node in sorted(index.processes.deployment_exits - by_node.keys()):
         yield Incident(
             "crash", -index.start, (node,), f"{node} exited and was restarted during its deployment"

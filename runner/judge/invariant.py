@@ -67,13 +67,15 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
     frame, undecided_s = window.frame, 0.0
     flaps = frame.spans if len(frame.spans) > 1 else ()
     for opens, closes in flaps:
-        inside = [sample.finding for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
-        if any(not finding.early for finding in inside):
+        flap_findings = [
+            sample.finding for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON
+        ]
+        if any(not finding.early for finding in flap_findings):
             undecided_s = 0.0
             continue
         undecided_s += closes - opens
-        if inside and undecided_s > max(frame.stall_s, frame.tolerate_s):
-            text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {inside[-1].reason}"
+        if flap_findings and undecided_s > max(frame.stall_s, frame.tolerate_s):
+            text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {flap_findings[-1].reason}"
             return unknown(text, "lengthen the flaps, or check the condition with 'always'")
     return None
 
@@ -85,28 +87,28 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
         return [sample for sample in samples if _fails(sample)]
     untolerated: list[SampleResult] = []
     for opens, closes in frame.spans:
-        inside = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
-        held_times = [sample.t for sample in inside if sample.answer is Answer.HELD]
-        for interruption in rules.runs(inside, _fails):
+        span_samples = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
+        held_times = [sample.t for sample in span_samples if sample.answer is Answer.HELD]
+        for interruption in rules.runs(span_samples, _fails):
             # A failure counts if it was observed for longer than tolerated.
             failures = rules.runs(interruption, lambda sample: sample.answer is Answer.VIOLATED)
             untolerated += [
                 sample
-                for part in failures
-                if _observed_s(part) > frame.tolerate_s + EPSILON
-                for sample in part
+                for failure in failures
+                if _observed_s(failure) > frame.tolerate_s + EPSILON
+                for sample in failure
             ]
             # Gaps count if the passes around them are too far apart to rule out such a failure.
-            start = max((t for t in held_times if t <= interruption[0].t), default=opens)
-            end = min((t for t in held_times if t > interruption[-1].t), default=closes)
-            if end - start > frame.tolerate_s + 2 * frame.sample_s:
+            held_before = max((t for t in held_times if t <= interruption[0].t), default=opens)
+            held_after = min((t for t in held_times if t > interruption[-1].t), default=closes)
+            if held_after - held_before > frame.tolerate_s + 2 * frame.sample_s:
                 untolerated += [sample for sample in interruption if sample.is_gap]
             # An interruption that may have lasted too long, or that lasts to the end of the run, is unknown.
             if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
                 untolerated.append(
                     _as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')")
                 )
-            elif window.phase == "always" and interruption[-1] is inside[-1]:
+            elif window.phase == "always" and interruption[-1] is span_samples[-1]:
                 untolerated.append(
                     _as_open_ended_gap(interruption[0], "lengthen the run with an 'after' expectation")
                 )
@@ -123,11 +125,11 @@ def _failures_across_flaps(window: Window, samples: Sequence[SampleResult]) -> I
     # Only the window of a flapping fault has several spans.
     decided = [sample for sample in samples if not sample.finding.neutral] if len(frame.spans) > 1 else []
     for interruption in rules.runs(decided, _fails):
-        first, last = interruption[0].t, interruption[-1].t
+        failed_from, failed_until = interruption[0].t, interruption[-1].t
         durations = [
-            min(last, closes) - max(first, opens)
+            min(failed_until, closes) - max(failed_from, opens)
             for opens, closes in frame.spans
-            if opens <= last and closes >= first
+            if opens <= failed_until and closes >= failed_from
         ]
         if len(durations) > 1 and sum(durations) > frame.tolerate_s + EPSILON:
             yield _as_open_ended_gap(
@@ -171,30 +173,34 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     event is a violation, and the absence of a forbidden one a pass, only if the window was observed to its
     end.
     """
-    last, frame = track.last, window.frame
-    if last is None:
+    finding, frame = track.last, window.frame
+    if finding is None:
         return window.incomplete() if frame.cut_short else rules.nothing_examined(())
     # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
-    if last.answer is Answer.VIOLATED and track.awaits_witness:
+    if finding.answer is Answer.VIOLATED and track.awaits_witness:
         if not frame.ran_to_plan:
-            return unknown(f"the run ended early: {last.reason}", "repeat the run and let it finish")
+            return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
         if frame.cut_short:
             return window.incomplete()
         if unobserved := window.unobserved_end():
             return unobserved
-    if last.answer is Answer.VIOLATED:
-        first = SampleResult(track.first_violated or frame.closes, last)
-        resolution = Resolution(Answer.VIOLATED, _timed_reason(window, first), None, last.distance, last.unit)
-        return resolution._replace(caveats=last.caveats, failed_at=_failure_time(first))
+    if finding.answer is Answer.VIOLATED:
+        violation = SampleResult(track.first_violated or frame.closes, finding)
+        resolution = Resolution(
+            Answer.VIOLATED, _timed_reason(window, violation), None, finding.distance, finding.unit
+        )
+        return resolution._replace(caveats=finding.caveats, failed_at=_failure_time(violation))
     if frame.cut_short:
         return window.incomplete()
-    if last.answer is not Answer.HELD:
-        return unknown(last.reason, last.remedy)._replace(coverage=last.coverage)
+    if finding.answer is not Answer.HELD:
+        return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
     if not track.awaits_witness and (unobserved := window.unobserved_end()):
         return unobserved
-    return Resolution(Answer.HELD, last.reason, None, 0.0, coverage=last.coverage, caveats=last.caveats)
+    return Resolution(
+        Answer.HELD, finding.reason, None, 0.0, coverage=finding.coverage, caveats=finding.caveats
+    )
 
 
 def _has_capped_share(track: Track) -> bool:

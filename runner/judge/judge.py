@@ -94,12 +94,12 @@ def judge(
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, event_count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    deadlines = (
+    recovery_limits_s = (
         within_and_hold(expectation, units)[0]
         for expectation in scenario.expect
         if expectation.phase == "after"
     )
-    index.loads.recovery_s = max(deadlines, default=0.0)
+    index.loads.recovery_s = max(recovery_limits_s, default=0.0)
     proofs = prove(index)
     if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(
@@ -107,22 +107,24 @@ def judge(
             expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
         )
     history = _new_history(scenario, index)
-    rolling = {step.name for step in scenario.timeline if step.roll is not None}
+    rolling_steps = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(index, unreported_s)
-    # Replay the journal once, and a second time if the first replay showed the block intervals too late.
+    # Replay the journal into the expectations' windows. Progress checks depend on the block intervals, so a
+    # second replay follows if the first one learned more about these than the steady state had shown.
     for is_second_replay in (False, True):
         cases = [
             case
             for expectation in scenario.expect
-            for case in _cases(expectation, index, proofs, units, rolling)
+            for case in _cases(expectation, index, proofs, units, rolling_steps)
         ]
         cases = cases if stages else [replace(case, stages={}) for case in cases]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         stop_conditions = list(conditions(scenario, index))
-        peers = PeerComparisons(history)
+        peer_comparisons = PeerComparisons(history)
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
-        _replay(islice(journal, event_count), history, peers, cases, stop_conditions, units)
-        # If the steady state was too short to show the block gaps, judge again with those of the whole run.
+        _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
+        # The intervals that became known only after the steady state, and the longest natural gaps of the
+        # facts that failed ``progress`` but turned out to rise irregularly.
         late_intervals = history.learned_late(facts_needing_interval(scenario))
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
         if is_second_replay or not (late_intervals or possible_gaps_s):
@@ -130,14 +132,15 @@ def judge(
         history = _new_history(scenario, index)
         history.memory.late_intervals = late_intervals
         history.memory.possible_gaps_s = possible_gaps_s
-    review = StallReview(stalls, index, history.memory, units)
-    expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
-    injected = [] if index.header.get("undisturbed") else list(proofs.values())
-    faults = tuple(proof.verdict(index.start) for proof in injected)
-    unknown_conditions = [condition.why_unknown for condition in stop_conditions]
+    stall_review = StallReview(stalls, index, history.memory, units)
+    expectations = tuple(_verdict(case, index, proofs, units, stall_review) for case in cases)
+    injected_proofs = [] if index.header.get("undisturbed") else list(proofs.values())
+    faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
+    stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
-    evidence = index, expectations, faults, unknown_conditions, unexcused(containers)
-    verdict, code, reasons = conclude(*evidence)
+    # The verdict, its remedies and its gaps all derive from the same arguments.
+    outcome_inputs = index, expectations, faults, stop_condition_problems, unexcused(containers)
+    verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
@@ -145,7 +148,7 @@ def judge(
         scenario=header.get("scenario") or {"name": scenario.name, "sha256": scenario.sha256},
         seed=header.get("seed"),
         verdict=verdict,
-        exit_code=code,
+        exit_code=exit_code,
         reasons=reasons,
         expectations=expectations,
         faults=faults,
@@ -155,10 +158,10 @@ def judge(
         undisturbed=bool(index.header.get("undisturbed")),
         workload=workload_stats(index),
         plugins=tuple(header.get("plugins") or ()),
-        reported_peers=peers.results(),
+        reported_peers=peer_comparisons.results(),
         propagation=propagation_stats(scenario, index, history, units),
-        remedies=remedies(*evidence) if verdict == "inconclusive" else (),
-        gaps=gaps(*evidence) if verdict == "inconclusive" else (),
+        remedies=remedies(*outcome_inputs) if verdict == "inconclusive" else (),
+        gaps=gaps(*outcome_inputs) if verdict == "inconclusive" else (),
         incidents=(*incidents(index, history), *excused_incidents(containers)),
         containers=containers,
     )
@@ -174,12 +177,12 @@ def _new_history(scenario: Scenario, index: JournalIndex) -> History:
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
     """Return the facts whose ``progress`` failed at some sample."""
     tracks = (track for case in cases for track in case.window.member_tracks)
-    failed = (
+    failed_expressions = (
         track.that
         for track in tracks
         if any(sample.answer is Answer.VIOLATED for sample in track.sample_results)
     )
-    return {fact for expression in failed if (fact := progress_fact(expression))}
+    return {fact for expression in failed_expressions if (fact := progress_fact(expression))}
 
 
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
@@ -357,9 +360,9 @@ def _verdict(
     # Some conditions were also checked during the onset and heal of a staggered fault. The worse result
     # counts; it has the lower ``SEVERITY`` rank.
     if case.ramps:
-        in_ramps = stalls.review(resolve(case.ramps), case.ramps, None)
-        if SEVERITY[in_ramps.answer] < SEVERITY[result.answer]:
-            window, result = case.ramps, in_ramps
+        ramp_result = stalls.review(resolve(case.ramps), case.ramps, None)
+        if SEVERITY[ramp_result.answer] < SEVERITY[result.answer]:
+            window, result = case.ramps, ramp_result
     expectation, frame = window.expectation, window.frame
     if result.answer is Answer.VIOLATED:
         result = _only_with_evidence(result, window, index, proofs)

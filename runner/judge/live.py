@@ -114,13 +114,13 @@ class LiveJudge:
 
         ``since`` is the start of monitoring, in timeline seconds.
         """
-        now = self.history.snapshot
-        if now is None:
+        snapshot = self.history.snapshot
+        if snapshot is None:
             return NOTHING_SEEN
         key = (id(that), since)
         if key not in self._cache:
-            since_run = since + (self.history.zero or 0.0)
-            self._cache[key] = that, self._evaluate(that, "trigger", since_run, since_run)
+            monitored_from = since + (self.history.zero or 0.0)
+            self._cache[key] = that, self._evaluate(that, "trigger", monitored_from, monitored_from)
         return self._cache[key][1]
 
     def evaluate_recovery(self, that: That, began_s: float, ended_s: float) -> Finding:
@@ -130,27 +130,29 @@ class LiveJudge:
 
     def follow_recovery(self, expectation: Expectation, began_s: float, ended_s: float) -> LiveRecovery:
         """Follow an ``after`` expectation from the next sample on, for faults between two timeline times."""
-        begun, opens = ((self.history.zero or 0.0) + t for t in (began_s, ended_s))
-        self._followed.append(LiveRecovery(expectation, self._times(expectation, begun, opens), begun, 0.0))
+        fault_began_at, opens = ((self.history.zero or 0.0) + t for t in (began_s, ended_s))
+        self._followed.append(
+            LiveRecovery(expectation, self._times(expectation, fault_began_at, opens), fault_began_at, 0.0)
+        )
         return self._followed[-1]
 
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
         """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
-        now = self.history.snapshot
-        if now is None:
+        snapshot = self.history.snapshot
+        if snapshot is None:
             return {}
         zero = self.history.zero or 0.0
-        view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
-        return {name: comparable(view, name) for name, node in now.nodes.items() if node.answers}
+        view = view_of(self.history, snapshot, phase="trigger", since=zero, begun=zero, units=self._units)
+        return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
 
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
-        now = self.history.snapshot
+        snapshot = self.history.snapshot
         zero = self.history.zero or 0.0
         problem = f"cannot select targets: the graph '{name}' is unknown"
-        if now is None:
+        if snapshot is None:
             raise ChoiceError(f"{problem}: nothing was observed yet")
-        view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
+        view = view_of(self.history, snapshot, phase="trigger", since=zero, begun=zero, units=self._units)
         if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
             raise ChoiceError(f"{problem}: there is no current peer list of {names(list(missing))}")
         edges = adjacency(view, name)
@@ -253,16 +255,18 @@ class LiveJudge:
         counted: float | None = None,
         occurrence: str = "",
     ) -> Finding:
-        """Evaluate an expression on the latest sample, in a window that opened at ``since`` (run clock).
+        """Evaluate an expression on the latest sample; the result is unknown before the first sample.
 
-        ``begun`` is when the fault ``occurrence`` began. In ``during``, ``counted`` is when it took effect.
+        ``phase`` is that of the expectation, or "trigger" for a condition that the engine waits for. The
+        times are on the run clock: ``since`` is when the window opened, ``begun`` is when its fault
+        (``occurrence``) began, and ``counted`` is when that fault took effect (only in a ``during`` window).
         """
-        now = self.history.snapshot
-        if now is None:
+        snapshot = self.history.snapshot
+        if snapshot is None:
             return NOTHING_SEEN
         view = view_of(
             self.history,
-            now,
+            snapshot,
             phase=phase,
             since=since,
             begun=begun,
@@ -275,11 +279,11 @@ class LiveJudge:
 
     def _all_respond(self) -> SteadyStatus:
         """Return a status that is reached unless a node that is not down failed to respond."""
-        now = self.history.snapshot
-        assert now is not None
+        snapshot = self.history.snapshot
+        assert snapshot is not None
         silent = {
             node.name: no_response(node)[1]
-            for node in now.unresponsive
+            for node in snapshot.unresponsive
             if node.answers is False and node.status != "down"
         }
         if silent:
@@ -290,23 +294,23 @@ class LiveJudge:
         """Update the streak of each ``before`` expectation with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
-                first = self.history.first_sample or snapshot.t
-                finding = self._evaluate(expectation.that, "before", first, first)
+                first_sample_at = self.history.first_sample or snapshot.t
+                finding = self._evaluate(expectation.that, "before", first_sample_at, first_sample_at)
                 self._before[expectation.name].feed(snapshot.t, finding)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
         for expectation in (candidate for candidate in self._scenario.expect if candidate.phase == "after"):
-            for name, opens, begun in self._opened(expectation):
-                recovery = self._recoveries[expectation.name, name] = self._recovery(
-                    expectation, name, opens, begun
+            for fault_name, opens, fault_began_at in self._opened(expectation):
+                recovery = self._recoveries[expectation.name, fault_name] = self._recovery(
+                    expectation, fault_name, opens, fault_began_at
                 )
                 if recovery.wants(snapshot.t):
-                    own_faults = self.history.occurrences if name == "faults" else [name]
+                    own_faults = self.history.occurrences if fault_name == "faults" else [fault_name]
                     others = other_faults(
                         self.history.occurrences.values(), own_faults, opens, expectation.despite
                     )
-                    self._feed(recovery, snapshot.t, name, others.excused_from)
+                    self._feed(recovery, snapshot.t, fault_name, others.excused_from)
         # Also update the recoveries that steps with ``after_recovery`` wait for.
         self._followed = [followed for followed in self._followed if not followed.is_closed(snapshot.t)]
         for recovery in (followed for followed in self._followed if followed.wants(snapshot.t)):
@@ -338,13 +342,14 @@ class LiveJudge:
 
         Under ``always``, it must also continue until a node that came back stuck would violate ``progress``.
         """
-        now = self.history.snapshot
-        if now is None:
+        snapshot = self.history.snapshot
+        if snapshot is None:
             return False
-        if any(recovery.is_undecided(now.t) for recovery in self._recoveries.values()):
+        if any(recovery.is_undecided(snapshot.t) for recovery in self._recoveries.values()):
             return True
         return any(
-            not exceeds_resolution(now.t - t, self.history.memory.sample_s) for t in self._halt_deadlines(now)
+            not exceeds_resolution(snapshot.t - t, self.history.memory.sample_s)
+            for t in self._halt_deadlines(snapshot)
         )
 
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
@@ -364,18 +369,18 @@ class LiveJudge:
 
         A node that is still unresponsive when its start-up grace ends is observed for another resolution.
         """
-        now, memory = self.history.snapshot, self.history.memory
+        snapshot, memory = self.history.snapshot, self.history.memory
         phases = {expectation.phase for expectation in self._scenario.expect}
-        if now is None:
+        if snapshot is None:
             return False
         # Without ``always``, only a ``during`` expectation waits, and only for an extended grace that is
         # still in use.
         if "always" not in phases:
             latest_graces = (spans[-1] for spans in memory.slow_starts.values())
-            return "during" in phases and any(until >= now.t for _, until in latest_graces)
+            return "during" in phases and any(until >= snapshot.t for _, until in latest_graces)
         # Under ``always``, check each node that was ever down. ``spans`` holds its (start, end) downtimes.
         for name, spans in memory.down.items():
-            node = now.nodes.get(name)
+            node = snapshot.nodes.get(name)
             if node is None:
                 continue
             if node.status == "starting" or node.grace != "none":
@@ -383,7 +388,7 @@ class LiveJudge:
             is_up = node.answers and node.unready is None
             _, resumed_at = spans[-1] if spans else (None, None)
             just_resumed = resumed_at is not None and not exceeds_resolution(
-                now.t - resumed_at, memory.sample_s
+                snapshot.t - resumed_at, memory.sample_s
             )
             if just_resumed and not is_up:
                 return True
@@ -408,12 +413,12 @@ class LiveJudge:
         if "activity" in occurrence.claims:
             result = self.history.activities.get(occurrence.name)
             return None if result is None else float(result["t"])
-        change = self.history.model_timeline.near(occurrence.end)
-        now = self.history.snapshot
-        if change is not None:
-            return change.done
+        removal = self.history.model_timeline.near(occurrence.end)
+        snapshot = self.history.snapshot
+        if removal is not None:
+            return removal.done
         # Without a recorded change of the network, trust the planned end once a sample is 1 s past it.
-        return occurrence.end if now is not None and now.t > occurrence.end + 1.0 else None
+        return occurrence.end if snapshot is not None and snapshot.t > occurrence.end + 1.0 else None
 
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
@@ -422,9 +427,9 @@ class LiveJudge:
         # ``after: faults`` has one window, which opens once every step has been planned and has ended.
         if expectation.of == "faults":
             end_times = [end for _, end in ends if end is not None]
-            counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
+            planned_counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
             has_unplanned_steps = any(
-                counts[step.name] < (step.repeat.times if step.repeat else 1)
+                planned_counts[step.name] < (step.repeat.times if step.repeat else 1)
                 for step in self._scenario.timeline
             )
             if not occurrences or has_unplanned_steps or len(end_times) < len(occurrences):
@@ -490,9 +495,9 @@ class LiveJudge:
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"
-        start, last = recovery.hold.start, recovery.last
-        held_s = 0.0 if start is None else now - start
+        met_since, finding = recovery.hold.start, recovery.last
+        held_s = 0.0 if met_since is None else now - met_since
         remaining_s = max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name, "after", occurrence, state, last.answer, last.reason, held_s, remaining_s
+            expectation.name, "after", occurrence, state, finding.answer, finding.reason, held_s, remaining_s
         )

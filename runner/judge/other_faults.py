@@ -58,26 +58,32 @@ def other_faults(
     that end, or one named in ``despite``, excuses a relapse.
     """
     all_occurrences = list(occurrences)
-    own = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
-    planned_end = max((occurrence.end for occurrence in own if occurrence.end is not None), default=opens)
+    own_occurrences = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
+    planned_end = max(
+        (occurrence.end for occurrence in own_occurrences if occurrence.end is not None), default=opens
+    )
     own_end = min(opens, planned_end) - EDGE_S
-    others = [
+    other_occurrences = [
         occurrence
         for occurrence in all_occurrences
         if occurrence.name not in own_faults and _last_effect(occurrence) >= own_end
     ]
     excuses = [
         (at, occurrence.name)
-        for occurrence in others
+        for occurrence in other_occurrences
         if (at := _excuses_from(occurrence, own_end, despite)) < inf
     ]
     excused_from, excusing = min(excuses, default=(inf, ""))
     return OtherFaults(
-        bool(others),
+        bool(other_occurrences),
         excusing,
         excused_from - EDGE_S,
-        tuple(disturbance for occurrence in others for disturbance in _disturbances(occurrence, own_end)),
-        frozenset(_stopped(own, others, opens)),
+        tuple(
+            disturbance
+            for occurrence in other_occurrences
+            for disturbance in _disturbances(occurrence, own_end)
+        ),
+        frozenset(_stopped(own_occurrences, other_occurrences, opens)),
     )
 
 
@@ -125,14 +131,14 @@ def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> I
     Stops that ended before the window ``opens`` are ignored. A permanent stop counts only if it covers all
     targets of the own faults.
     """
-    begun = min((occurrence.start for occurrence in own), default=inf)
-    targets = {node for occurrence in own for node in occurrence.targets}
+    own_start = min((occurrence.start for occurrence in own), default=inf)
+    own_targets = {node for occurrence in own for node in occurrence.targets}
     for occurrence in others:
         if not occurrence.claims & STOPPING_CLAIMS:
             continue
         for interval in occurrence.intervals:
             nodes = set(occurrence.targets if interval.units is None else interval.units)
-            if interval.start < begun or (interval.end is not None and interval.end < opens):
+            if interval.start < own_start or (interval.end is not None and interval.end < opens):
                 continue
-            if interval.end is not None or (targets and targets <= nodes):
+            if interval.end is not None or (own_targets and own_targets <= nodes):
                 yield from nodes

@@ -102,14 +102,14 @@ def conclude(
         or containers
     ):
         verdict = "inconclusive"
-    code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
+    exit_code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
     if early_end and not undecided(index):
-        code = ABORTED
+        exit_code = ABORTED
     if left_behind or unhealed:
-        code = NOT_HEALED
+        exit_code = NOT_HEALED
     if not reasons:
         reasons = [_held_reason(index, expectations, faults)]
-    return verdict, code, tuple(dict.fromkeys(reasons))
+    return verdict, exit_code, tuple(dict.fromkeys(reasons))
 
 
 def _held_reason(
@@ -228,23 +228,27 @@ def _held_summary(
 def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     """Describe the faults, activities and requests of a held run."""
     parts = []
-    activities = sum(fault.kind == "activity" for fault in faults)
+    activity_count = sum(fault.kind == "activity" for fault in faults)
     proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
     heal_unchecked = [fault for fault in proved if fault.healed is None and fault.ended_by != "plan"]
-    permanent = sum(fault.healed is None and fault.ended_by == "plan" for fault in proved)
-    if verified := len(proved) - len(heal_unchecked) - permanent:
+    permanent_count = sum(fault.healed is None and fault.ended_by == "plan" for fault in proved)
+    if healed_count := len(proved) - len(heal_unchecked) - permanent_count:
         parts.append(
-            f"{verified} faults verified and healed" if verified > 1 else "the fault verified and healed"
+            f"{healed_count} faults verified and healed"
+            if healed_count > 1
+            else "the fault verified and healed"
         )
-    if permanent:
-        parts.append(f"{permanent} permanent {'faults' if permanent > 1 else 'fault'} verified")
+    if permanent_count:
+        parts.append(f"{permanent_count} permanent {'faults' if permanent_count > 1 else 'fault'} verified")
     if heal_unchecked:
         listing = ", ".join(f"'{fault.name}'" for fault in heal_unchecked[:3]) + (
             " and others" if len(heal_unchecked) > 3 else ""
         )
         parts.append(f"{listing} verified until the end of the run (heal not checked)")
-    if activities:
-        parts.append(f"{activities} activities completed" if activities > 1 else "the activity completed")
-    if requests := sum(fault.kind == "request" for fault in faults):
-        parts.append(f"{requests} requests completed" if requests > 1 else "the request completed")
+    if activity_count:
+        parts.append(
+            f"{activity_count} activities completed" if activity_count > 1 else "the activity completed"
+        )
+    if request_count := sum(fault.kind == "request" for fault in faults):
+        parts.append(f"{request_count} requests completed" if request_count > 1 else "the request completed")
     return parts

@@ -41,10 +41,10 @@ class PeerComparisons:
     def results(self) -> dict[str, PeerComparison]:
         """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
         memory, results = self._history.memory, {}
-        for name, graph in self._graphs.items():
+        for name, comparison in self._graphs.items():
             exempt = memory.layers.exempt(list_fact(name))
             members = tuple(node for node in self._history.roster.members if node not in exempt)
-            results[name] = graph.result(members, memory.visibility.poll_interval_s(list_fact(name)))
+            results[name] = comparison.result(members, memory.visibility.poll_interval_s(list_fact(name)))
         return results
 
 
@@ -136,12 +136,12 @@ def _is_cut(now: Snapshot, a: str, b: str) -> bool:
 
 def _detection(losses: list[StalePeer]) -> LossDetection:
     """Summarize how many lost peers a node dropped from its list, and how quickly."""
-    noticed = [loss["duration_s"] for loss in losses if loss["outcome"] == "dropped"]
+    detection_times_s = [loss["duration_s"] for loss in losses if loss["outcome"] == "dropped"]
     return {
         "lost": len(losses),
-        "noticed": len(noticed),
-        "median_s": median(noticed) if noticed else None,
-        "max_s": max(noticed, default=None),
+        "noticed": len(detection_times_s),
+        "median_s": median(detection_times_s) if detection_times_s else None,
+        "max_s": max(detection_times_s, default=None),
         "unnoticed_s": max(
             (loss["duration_s"] for loss in losses if loss["outcome"] != "dropped"), default=None
         ),

@@ -115,8 +115,10 @@ def _stats(spread: Spread) -> Propagation:
 
 def _delays(message: Message, nodes: Sequence[str]) -> list[float]:
     """Return the sorted delays with which the nodes received a message; infinite for those that never did."""
-    _, start = message.first_sighting()
-    return sorted(message.sightings[node].t - start if node in message.sightings else inf for node in nodes)
+    _, first_seen_at = message.first_sighting()
+    return sorted(
+        message.sightings[node].t - first_seen_at if node in message.sightings else inf for node in nodes
+    )
 
 
 def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
@@ -124,19 +126,19 @@ def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
 
     def reach_s(percent: int) -> float | None:
         """Return the median time for a message to reach ``percent`` of its receivers; None if infinite."""
-        middle = median_high(delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
-        return None if middle == inf else middle
+        median_s = median_high(delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
+        return None if median_s == inf else median_s
 
-    expected = sum(map(len, messages))
-    arrived = sorted(delay for delays in messages for delay in delays if delay < inf)
+    expected_count = sum(map(len, messages))
+    arrival_delays = sorted(delay for delays in messages for delay in delays if delay < inf)
     # The curve has the delivered fraction by delay, at evenly spaced numbers of deliveries.
-    counts = sorted({ceil(len(arrived) * i / CURVE_POINTS) for i in range(CURVE_POINTS + 1)} - {0})
+    counts = sorted({ceil(len(arrival_delays) * i / CURVE_POINTS) for i in range(CURVE_POINTS + 1)} - {0})
     return {
         "messages": len(messages),
-        "deliveries": len(arrived),
-        "expected_deliveries": expected,
+        "deliveries": len(arrival_delays),
+        "expected_deliveries": expected_count,
         "reach_50_s": reach_s(50),
         "reach_90_s": reach_s(90),
         "reach_100_s": reach_s(100),
-        "curve": [(arrived[count - 1], count / expected) for count in counts],
+        "curve": [(arrival_delays[count - 1], count / expected_count) for count in counts],
     }

@@ -31,6 +31,7 @@ STAGES = {
 }
 """The recovery stages other than ``flow_s``, which comes from heartbeats."""
 STAYS_S = 1.0
+"""The time for which a stage's condition must stay met."""
 _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 
 
@@ -137,8 +138,8 @@ def _recovery_verdict(
         return NodeVerdict("held", node_results.last[Answer.HELD], hold.start - frame.opens)
     has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
-        at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
-        return NodeVerdict("violated", at_deadline or node_results.last[Answer.VIOLATED])
+        reason_at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
+        return NodeVerdict("violated", reason_at_deadline or node_results.last[Answer.VIOLATED])
     return NodeVerdict("unknown", node_results.last.get(Answer.UNKNOWN, node_results.reason))
 
 

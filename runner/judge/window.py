@@ -229,13 +229,13 @@ class Window:
                 track.evaluate(view)
         if not self._sampled:
             return
-        parts = applicable([track.evaluate(view) for track in self._sampled])
+        findings = applicable([track.evaluate(view) for track in self._sampled])
         is_recovery = self.phase == "after" and not self._timing_only
         if is_recovery:
             # While a 'where' is undecided, it is not known which nodes the result is about.
             undecided = () if any(track.has_where for track in self._sampled) else view.running()
-            parts = [_per_node(part, view, undecided) for part in parts]
-        finding = conjunction(parts)
+            findings = [_per_node(part, view, undecided) for part in findings]
+        finding = conjunction(findings)
         if len(self._sampled) > 1:
             rules.append(self.joint_track.sample_results, t, finding)
         if self.phase == "after":
@@ -266,20 +266,20 @@ class Window:
 
     def finish(self, view: View) -> None:
         """Close the window: count events since its last sample, and decide checks that were still waiting."""
-        closing = replace(view, window_has_closed=not self.frame.cut_short)
+        closing_view = replace(view, window_has_closed=not self.frame.cut_short)
         # The second call closes the conditions whose forbidden events count beyond the window's last sample.
         if self.finished:
             tracks, self._at_edges = self._at_edges, []
         else:
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
-            self._finish_sampled(closing)
+            self._finish_sampled(closing_view)
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
         for track in tracks:
             # A window in which nothing was observed gets no final result, unless a violation was already
             # seen.
             if self.last_snapshot is not None or track.first_violated is not None:
-                self._record_nodes(view.now.t, track.evaluate(closing))
+                self._record_nodes(view.now.t, track.evaluate(closing_view))
 
     def _finish_sampled(self, view: View) -> None:
         """Close the sampled conditions: count last events, and decide or withdraw provisional results."""
@@ -360,11 +360,11 @@ class Window:
 
     def unobserved_end(self) -> Resolution | None:
         """Return an unknown result if sampling stopped well before the window closed."""
-        last = self.last_snapshot.t if self.last_snapshot else self.frame.opens
-        if not exceeds_resolution(self.end - last, self.frame.sample_s):
+        last_sample_at = self.last_snapshot.t if self.last_snapshot else self.frame.opens
+        if not exceeds_resolution(self.end - last_sample_at, self.frame.sample_s):
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
-        return unknown(f"nothing was observed from {last - self.frame.zero:.1f} s on", remedy)
+        return unknown(f"nothing was observed from {last_sample_at - self.frame.zero:.1f} s on", remedy)
 
 
 def _feed_known(hold: Hold, t: float, finding: Finding) -> None:

@@ -45,7 +45,7 @@ def frames_of(
     is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
     build_frames = _check_frames if is_check else _frames
     for frame in build_frames(expectation, index, proofs, units, rolling):
-        is_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
+        is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
             tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
@@ -54,7 +54,7 @@ def frames_of(
             ran_to_plan=expectation.phase != "always" or index.end_reason in ("plan", "end"),
             run_end=index.closed,
             stall_s=float(index.learnt.get("hold_s") or HOLD_S),
-            cut_short=(abnormal_end(index) or "the run ended") if is_short else "",
+            cut_short=(abnormal_end(index) or "the run ended") if is_cut_short else "",
         )
 
 
@@ -93,8 +93,8 @@ def _frames(
 
 def as_checked(expectation: Expectation, index: JournalIndex) -> Expectation:
     """Return an expectation as it is judged: a ``check`` before any fault has a deadline, like ``after``."""
-    is_early = expectation.phase == "before" and expectation.name in index.checks
-    return replace(expectation, phase="after", of="") if is_early else expectation
+    is_pre_fault_check = expectation.phase == "before" and expectation.name in index.checks
+    return replace(expectation, phase="after", of="") if is_pre_fault_check else expectation
 
 
 def _check_frames(
@@ -132,9 +132,9 @@ def _check_frames(
         yield deadline("", called_at, called_at, CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
-    heals = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
+    heal_times = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
     # ``within`` counts from the call, or else from the last heal before the call.
-    counts_from = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
+    counts_from = called_at if from_call else max((t for t in heal_times if t is not None), default=-inf)
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if frame.why_unknown:
             yield frame
@@ -171,7 +171,10 @@ def _deadline(
 
 
 def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
-    """Return the part of a ``during`` window between two times."""
+    """Restrict a ``during`` window to the time from ``opens`` to ``closes``, for a call to ``expect()``.
+
+    If none of the window's spans overlaps that time, return an empty window, whose result is unknown.
+    """
     spans = tuple(
         (max(span_start, opens), min(span_end, closes))
         for span_start, span_end in frame.spans
@@ -181,11 +184,13 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
         return replace(_ended_too_soon(frame.occurrence), closes=closes)
     start, _ = spans[0]
     _, end = spans[-1]
-    # Forbidden events count from before the samples (``claimed``) only if the part includes the fault's
-    # onset.
-    is_from_onset = frame.claimed is not None and opens <= frame.onsets[0]
-    claimed = (frame.claimed[0], end) if frame.claimed and is_from_onset else None
-    return replace(frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
+    # ``frame.claimed`` is the period in which forbidden events, such as crashes, count. It can begin before
+    # the first span. Keep that earlier start only if the restricted window includes the fault's onset.
+    includes_onset = frame.claimed is not None and opens <= frame.onsets[0]
+    event_period = (frame.claimed[0], end) if frame.claimed and includes_onset else None
+    return replace(
+        frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=event_period
+    )
 
 
 def _ended_too_soon(occurrence: str) -> Frame:
@@ -240,8 +245,8 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
         return None
     if "activity" in proof.occurrence.claims and all(interval.healed is None for interval in proof.intervals):
         return None  # The activity's end was not reported.
-    change = index.model_timeline.near(proof.occurrence.end)
-    removed_at = change.done if change else proof.occurrence.end
+    removal = index.model_timeline.near(proof.occurrence.end)
+    removed_at = removal.done if removal else proof.occurrence.end
     finished = [
         interval
         for interval in proof.intervals
@@ -291,9 +296,9 @@ def _after(
             proof.occurrence.name for proof, end in zip(temporary, ends, strict=True) if end is None
         )
         return _no_window(fault_name, f"the run was over before '{unfinished}' had ended")
-    begun = min(proof.occurrence.start for proof in temporary)
+    fault_began_at = min(proof.occurrence.start for proof in temporary)
     frame = _deadline(
-        expectation, index, fault_name, begun, max(end for end in ends if end is not None), units
+        expectation, index, fault_name, fault_began_at, max(end for end in ends if end is not None), units
     )
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
@@ -306,11 +311,13 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
     A window opens only when the fault's nodes run again, which can be later. An instantaneous fault has no
     removal, so it gives ``opens``.
     """
-    last = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
+    last_fault = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
     has_duration = all(
-        interval.end is not None and interval.end > interval.start for interval in last.intervals
+        interval.end is not None and interval.end > interval.start for interval in last_fault.intervals
     )
-    change = index.model_timeline.near(last.end) if last.end is not None and has_duration else None
+    change = (
+        index.model_timeline.near(last_fault.end) if last_fault.end is not None and has_duration else None
+    )
     return min(opens, change.done) if change else opens
 
 
@@ -324,22 +331,22 @@ def _during(
     occurrence = proof.occurrence
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
-    active = _active_periods(index, proof)
-    first_start, last_end = min(start for start, _ in active), max(end for _, end in active)
-    last_start, first_end = max(start for start, _ in active), min(end for _, end in active)
+    active_periods = _active_periods(index, proof)
+    first_start, last_end = min(start for start, _ in active_periods), max(end for _, end in active_periods)
+    last_start, first_end = max(start for start, _ in active_periods), min(end for _, end in active_periods)
     whole_fault = first_start, last_end
     all_parts_active = last_start, first_end
     caveats: tuple[str, ...] = ()
     # Several periods that are not flaps are the parts of a staggered fault.
-    if not occurrence.flaps and len(active) > 1:
+    if not occurrence.flaps and len(active_periods) > 1:
         bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
         skips_ramps = last_start < first_end and not covers_ramps(
             expectation.that, occurrence, bystanders, rolls=rolls
         )
-        active = [all_parts_active if skips_ramps else whole_fault]
+        active_periods = [all_parts_active if skips_ramps else whole_fault]
         caveats = ramp_caveats(occurrence, whole_fault, all_parts_active) if skips_ramps else ()
     spans, onsets = [], []
-    for start, end in active:
+    for start, end in active_periods:
         span_start, span_end = window_times(expectation, units, start, end).opens, end
         # Leave out the edges, where a sample may show the state without the fault, if enough time remains.
         if span_end - span_start > 3 * EDGE_S:

@@ -38,9 +38,9 @@ def resolve(window: Window) -> Resolution:
     sample_coverage = (
         [samples(window.joint_track.sample_results)] if window.joint_track.sample_results else []
     )
-    with_caveats = results if window.phase == "after" else member_results
+    caveat_sources = results if window.phase == "after" else member_results
     caveats = [
-        *(text for part in with_caveats for text in part.caveats),
+        *(text for part in caveat_sources for text in part.caveats),
         *(frame.caveats if sample_coverage else ()),
     ]
     unchecked = window.unchecked_nodes()

@@ -105,25 +105,27 @@ def _outage(
 
     ``joined`` is the time at which a step started the streams' node.
     """
-    slots = int((load.stopped - load.started_at) / SLOT_S) + 1
+    slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
     # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
     served = 0
     for stream in streams:
-        served |= int.from_bytes(stream.served[:slots], "little")
+        served |= int.from_bytes(stream.served[:slot_count], "little")
     # Ignore the slots before the steady state (except in old journals), and before the node joined.
-    warm_up = max(0, ceil((zero - load.started_at) / SLOT_S)) if load.has_final_audit else 0
+    ignored_slots = max(0, ceil((zero - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
-        warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
+        ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
     # An outage is a run of zero bytes: slots without an acknowledgement in any stream.
-    outages = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
-    start, end = max(
+    outages = re.compile(rb"\0+").finditer(served.to_bytes(slot_count, "little"), ignored_slots)
+    start_slot, end_slot = max(
         (outage.span() for outage in outages), key=lambda span: span[1] - span[0], default=(0, 0)
     )
     # Ignore an outage that is brief, or that spans only a few request intervals.
-    if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
+    if (end_slot - start_slot) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
     return ClientOutage(
-        load.started_at + start * SLOT_S - zero, load.started_at + end * SLOT_S - zero, ongoing=end == slots
+        load.started_at + start_slot * SLOT_S - zero,
+        load.started_at + end_slot * SLOT_S - zero,
+        ongoing=end_slot == slot_count,
     )
 
 
@@ -156,13 +158,13 @@ def _latency(requests: Tally) -> Latency:
 
 def _merge_spans(spans: Iterable[Span]) -> Iterator[Span]:
     """Merge overlapping time ranges."""
-    last: Span | None = None
+    merged: Span | None = None
     for start, end in sorted(spans):
-        if last is not None and start <= last[1]:
-            last = last[0], max(last[1], end)
+        if merged is not None and start <= merged[1]:
+            merged = merged[0], max(merged[1], end)
             continue
-        if last is not None:
-            yield last
-        last = start, end
-    if last is not None:
-        yield last
+        if merged is not None:
+            yield merged
+        merged = start, end
+    if merged is not None:
+        yield merged

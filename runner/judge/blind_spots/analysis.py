@@ -64,14 +64,14 @@ def with_blind_spots(
 
 def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
     """Return the events up to the end of the run, and their size. Raise OverBudgetError above ``limit``."""
-    events, size, nodes = [], 0.0, 0
+    events, size, node_count = [], 0.0, 0
     for event in journal:
         events.append(event)
         size += 1
         if event["event"] == "run":
-            nodes = len(event.get("nodes", ()))
+            node_count = len(event.get("nodes", ()))
         elif event["event"] == "sample":
-            size += nodes
+            size += node_count
         elif event["event"] == "load":
             size += (
                 sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values()) / REQUESTS_PER_UNIT
@@ -80,7 +80,7 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
         elif event["event"] in ("found", "read"):
             size += len(event.get("of") or event.get("there") or ()) / 2
         # A network with very many nodes is rejected at the header, before its samples are read.
-        if max(size, nodes * MIN_REPLAYS) > limit:
+        if max(size, node_count * MIN_REPLAYS) > limit:
             raise OverBudgetError
         if event["event"] == "end":
             break
@@ -148,8 +148,10 @@ class Analysis:
             blind_spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
         # Per period, the nodes at which the defect is not caught: None for no node, and empty for all.
         blind_nodes_by_period = {
-            name: self._blind_nodes([attempt for attempt in attempts if attempt.onset.period.name == name])
-            for name in dict.fromkeys(
+            period_name: self._blind_nodes(
+                [attempt for attempt in attempts if attempt.onset.period.name == period_name]
+            )
+            for period_name in dict.fromkeys(
                 attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
             )
         }
@@ -158,8 +160,10 @@ class Analysis:
             blind_nodes = next(iter(distinct_results), None)
             return [replace(blind_spot, nodes=blind_nodes or ())]
         return [
-            CaughtDefect(defect, name) if nodes is None else replace(blind_spot, period=name, nodes=nodes)
-            for name, nodes in blind_nodes_by_period.items()
+            CaughtDefect(defect, period_name)
+            if nodes is None
+            else replace(blind_spot, period=period_name, nodes=nodes)
+            for period_name, nodes in blind_nodes_by_period.items()
         ]
 
     def _blind_nodes(self, attempts: list[Attempt]) -> tuple[str, ...] | None:
@@ -185,12 +189,12 @@ class Analysis:
         for load in loads or (None,):
             search = Search(self._replays, defect, "finalized" in self._block_facts, load)
             exempt = self._exempt(defect, load)
-            affected = (
+            eligible_classes = (
                 members
                 for nodes in classes
                 if (members := tuple(node for node in nodes if node not in exempt))
             )
-            for nodes in islice(affected, 1) if defect == "halt" else affected:
+            for nodes in islice(eligible_classes, 1) if defect == "halt" else eligible_classes:
                 possible_onsets = [
                     candidate
                     for candidate in onsets

@@ -55,7 +55,7 @@ def periods_of(index: JournalIndex) -> list[Period]:
 
     Each fault occurrence gives a period during it, and one from its end until the next fault starts.
     """
-    begun = index.begun or 0.0
+    observed_from = index.begun or 0.0
     run_end = min(index.closed, max(index.samples, default=0.0))
     occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
@@ -69,7 +69,7 @@ def periods_of(index: JournalIndex) -> list[Period]:
                 other.start for other in occurrences if other is not occurrence and other.start > end
             ]
             periods.append(Period(f"after {occurrence.step}", end, min([run_end, *later_starts])))
-    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, begun, run_end)]
+    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, observed_from, run_end)]
 
 
 def onsets_of(
@@ -85,13 +85,13 @@ def onsets_of(
     onsets = []
     for period in periods:
         if is_permanent:
-            first, last = period.start, period.end - time_to_show_s
+            earliest, latest = period.start, period.end - time_to_show_s
         else:
-            edge = min(EDGE_S, (period.end - period.start) / 2)
-            first, last = period.start + edge, period.end - edge
-        onsets.append(Onset(first, period))
-        if last > first:
-            onsets.append(Onset(last, period))
+            margin_s = min(EDGE_S, (period.end - period.start) / 2)
+            earliest, latest = period.start + margin_s, period.end - margin_s
+        onsets.append(Onset(earliest, period))
+        if latest > earliest:
+            onsets.append(Onset(latest, period))
     return sorted(onsets, key=lambda onset: onset.at)
 
 
@@ -126,15 +126,15 @@ def progress_checks(scenario: Scenario) -> list[Progress]:
 def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
     """Group the nodes that no step, expectation or workload distinguishes. One node stands for its class."""
     targets_by_name: dict[str, tuple[str, ...]] = {}
-    faulted: dict[str, set[str]] = {}
+    targets_by_step: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
         # The targets of all faults that leave nodes running form one selection; other steps have their own.
-        faulted.setdefault("" if occurrence.kind in LEAVE_RUNNING else occurrence.step, set()).update(
+        targets_by_step.setdefault("" if occurrence.kind in LEAVE_RUNNING else occurrence.step, set()).update(
             occurrence.targets
         )
         targets_by_name |= targets_of(occurrence)
     roster = Roster(index.nodes, targets_by_name)
-    selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
+    selections = [*targets_by_step.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
     # A repeated step selects other nodes in each of its occurrences.
     for occurrence in index.occurrences.values():
         if any(targets_by_name[name] != nodes for name, nodes in targets_of(occurrence).items()):
@@ -164,7 +164,7 @@ def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
 
 def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
-    last = min(index.healing, max(index.samples, default=0.0))
+    run_end = min(index.healing, max(index.samples, default=0.0))
     started = {event["node"] for event in index.lifecycle_events if event["event"] == "started"}
     # A node also counts as started if any of its process samples shows a process.
     started |= {
@@ -172,5 +172,5 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
         for node, samples in index.sampled_processes.items()
         if any(sample.state != "none" for sample in samples)
     }
-    names = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
-    return [node for node in names if index.model_timeline.status(last, node) == "running"]
+    candidates = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
+    return [node for node in candidates if index.model_timeline.status(run_end, node) == "running"]

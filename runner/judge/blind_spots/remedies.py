@@ -69,12 +69,12 @@ def for_missed(
     # A step that lasts to the end of the run has no ``after`` window.
     if step := latest.period.open_step:
         return f"add '{{during: {step}, that: {check}}}'"
-    ends = [
+    fault_ends = [
         occurrence.end
         for occurrence in index.occurrences.values()
         if occurrence.end is not None and not occurrence.permanent
     ]
-    if not ends or index.header.get("undisturbed"):
+    if not fault_ends or index.header.get("undisturbed"):
         return f"add 'always: {check}'"
     # Prefer extending the last ``after`` expectation, if it then fails with the defect and holds without it.
     if planted and (last_recovery := _last_recovery(replays.expectations, index)):
@@ -83,7 +83,7 @@ def for_missed(
             return f"add '{check}' to '{last_recovery.name}'"
     if check.predicate == "serves":  # It needs every node to fail, and a workload that notices.
         return _TO_OBSERVE[defect]
-    within_s = max(MIN_WITHIN_S, ceil(index.closed - max(ends)))
+    within_s = max(MIN_WITHIN_S, ceil(index.closed - max(fault_ends)))
     return f"add '{{after: faults, within: {within_s}s, that: {check}}}'"
 
 

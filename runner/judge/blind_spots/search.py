@@ -76,19 +76,19 @@ class Search:
         """Fill in the outcomes between the first and the last onset, which are known, by bisection."""
         if len(onsets) < 3:
             return
-        first = outcomes[onsets[0]]
-        last = outcomes[onsets[-1]]
-        between = onsets[1:-1]
+        first_outcome = outcomes[onsets[0]]
+        last_outcome = outcomes[onsets[-1]]
+        inner_onsets = onsets[1:-1]
         # A window that catches both ends catches everything between. Misses at both ends need one more check.
-        if first.windows & last.windows or (
-            first.result == last.result == "missed" and self._misses(node, between)
+        if first_outcome.windows & last_outcome.windows or (
+            first_outcome.result == last_outcome.result == "missed" and self._misses(node, inner_onsets)
         ):
-            outcomes.update(dict.fromkeys(between, last))
+            outcomes.update(dict.fromkeys(inner_onsets, last_outcome))
             return
-        middle = len(onsets) // 2
-        outcomes[onsets[middle]] = self._try(node, onsets[middle])
-        self._fill(node, onsets[: middle + 1], outcomes)
-        self._fill(node, onsets[middle:], outcomes)
+        middle_index = len(onsets) // 2
+        outcomes[onsets[middle_index]] = self._try(node, onsets[middle_index])
+        self._fill(node, onsets[: middle_index + 1], outcomes)
+        self._fill(node, onsets[middle_index:], outcomes)
 
     def _misses(self, node: str, onsets: Sequence[Onset]) -> bool:
         """Check that the defect is missed at all onsets, given that it is missed at an earlier one."""
@@ -121,8 +121,10 @@ class Search:
         The expectation that caught the defect last (``_likely``) is judged first, and the others only if it
         holds.
         """
-        others = [expectation for expectation in self.replays.expectations if expectation not in self._likely]
-        failing = self.replays.failing(events, self._likely) or self.replays.failing(events, others)
+        less_likely = [
+            expectation for expectation in self.replays.expectations if expectation not in self._likely
+        ]
+        failing = self.replays.failing(events, self._likely) or self.replays.failing(events, less_likely)
         if failing:
             # Prefer an ``always`` expectation, because it covers the most onsets.
             self._likely = [max(failing.values(), key=lambda expectation: expectation.phase == "always")]

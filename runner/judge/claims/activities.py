@@ -20,7 +20,7 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
         reason = "the activity's result was not reported"
         return ClaimResult(None, None, why=reason, why_left=reason)
     status, end = str(event["status"]), float(event["t"])
-    start = interval.start if (reported := event.get("from")) is None else float(reported)
+    start = interval.start if (reported_start := event.get("from")) is None else float(reported_start)
     summary = describe_activity(event)
     succeeded = status == "succeeded"
     if _interrupted(index, event, start):

@@ -86,8 +86,8 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     """
     start = interval.start
     end = index.closed if interval.end is None else interval.end
-    middle = active_midpoint(index, occurrence, interval, end)
-    probed = cut_by(list(_probes(index, occurrence, middle)), start, end)
+    fault_midpoint = active_midpoint(index, occurrence, interval, end)
+    probed = cut_by(list(_probes(index, occurrence, fault_midpoint)), start, end)
     usable = [probe for probe in probed if probe.works(start, end)]
     leaks = [item for probe in usable for item in probe.passed(occurrence.name, start, end)]
     traffic, _ = traffic_across(index, occurrence, start, end)
@@ -106,47 +106,56 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     if heal_problem:
         agrees = False if healed is False else None
         evidence.append(Evidence("blocked ports after the heal", "all pass", heal_problem, end, agrees))
-    probe_gaps = (
+    probe_problems = (
         _unverified_probe(probe)
         for probe in usable
         if probe not in blocked and not probe.is_hidden(start, end)
     )
-    gap = (
-        _unverified_port(index, occurrence, middle, probed, blocked)
-        or next(probe_gaps, "")
+    unverified_reason = (
+        _unverified_port(index, occurrence, fault_midpoint, probed, blocked)
+        or next(probe_problems, "")
         or monitoring_gap(index, start, end)
         or bypass_reason(index, occurrence)
     )
-    effective = three_valued(disproved=bool(leaks or traffic), unverified=bool(gap))
+    effective = three_valued(disproved=bool(leaks or traffic), unverified=bool(unverified_reason))
     return ClaimResult(
         effective,
         healed,
         max(blocked_times, default=None),
         healed_at,
         tuple(evidence),
-        why=gap if effective is None else "",
+        why=unverified_reason if effective is None else "",
         why_left=heal_problem,
     )
 
 
 def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
     """Yield the port probes between the fault's nodes whose port is blocked at the time ``middle``."""
-    for (a, b, port, label), beats in index.port_beats.items():
+    for (a, b, port, label), transitions in index.port_beats.items():
         if {a, b} & occurrence.involved_nodes and _is_closed(index, (a, b), port, middle):
             name = f"{a}→{b}"
-            ordinary = Heartbeats(index, name, (a, b), index.heartbeats.get((a, b), ()), lambda _: False)
-            drops = partial(_drops, index, (a, b), port)
+            ordinary_heartbeats = Heartbeats(
+                index, name, (a, b), index.heartbeats.get((a, b), ()), lambda _: False
+            )
+            is_dropped_at = partial(_drops, index, (a, b), port)
             # The label ends with the probed side: "to" for the destination port, "from" for the source port.
             side = label.split()[-1]
             yield PortHeartbeats(
-                index, f"{name} at {port} ({label})", (a, b), beats, drops, port, side, ordinary
+                index,
+                f"{name} at {port} ({label})",
+                (a, b),
+                transitions,
+                is_dropped_at,
+                port,
+                side,
+                ordinary_heartbeats,
             )
 
 
 def _is_closed(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
     """Check whether the model blocks this port between the pair at ``t``."""
-    closed = PortCut.between(index.model_timeline.state(t), *pair)
-    return closed is not None and port in closed.ports
+    port_cut = PortCut.between(index.model_timeline.state(t), *pair)
+    return port_cut is not None and port in port_cut.ports
 
 
 def _drops(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
@@ -260,8 +269,8 @@ class PortMeasurement(StreamMeasurement):
         ports = ports_of(plan)
         probes: dict[Probe, None] = {}
         for model in models:
-            blocks, closed = model.on_links(PortCut)
-            for (i, j), cut in closed.items():
+            blocks, port_cuts = model.on_links(PortCut)
+            for (i, j), cut in port_cuts.items():
                 rng = Random(f"{self._run.seed} {sorted(blocks[i])} {sorted(blocks[j])}")
                 sources, destinations = (_sample_nodes(rng, blocks[k]) for k in (i, j))
                 pairs = [(a, b) for a in sources for b in destinations if a != b]
@@ -275,8 +284,10 @@ class PortMeasurement(StreamMeasurement):
                     ]
                     # The probes that were chosen for earlier models count towards ``count``.
                     already_chosen = [pair for pair in eligible if (*pair, port) in probes]
-                    new = [pair for pair in eligible if pair not in already_chosen]
-                    chosen = rng.sample(new, min(max(0, count - len(already_chosen)), len(new)))
+                    not_yet_chosen = [pair for pair in eligible if pair not in already_chosen]
+                    chosen = rng.sample(
+                        not_yet_chosen, min(max(0, count - len(already_chosen)), len(not_yet_chosen))
+                    )
                     probes |= dict.fromkeys((a, b, port) for a, b in chosen)
         return list(probes)
 

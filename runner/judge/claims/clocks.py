@@ -64,12 +64,12 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
             )
         )
     disproved = any(item.agrees is False for item in evidence)
-    healed, healed_at, why_left = _restored(index, nodes, end)
+    healed, healed_at, heal_problem = _restored(index, nodes, end)
     if nodes and not disproved and not any(_changes(index, node, interval.start, end) for node in nodes):
         reason = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
-        return ClaimResult(None, healed, None, healed_at, tuple(evidence), reason, why_left)
+        return ClaimResult(None, healed, None, healed_at, tuple(evidence), reason, heal_problem)
     return ClaimResult(
         three_valued(disproved=disproved, unverified=bool(unmeasured) or not nodes),
         healed,
@@ -77,7 +77,7 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         healed_at,
         tuple(evidence),
         f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
-        why_left,
+        heal_problem,
     )
 
 
@@ -144,10 +144,10 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
 
     ``AGE_S`` is how old a measurement may be when it is reported. The first offset is the nominal one.
     """
-    data = index.model_timeline.state(t).get("clocks", {}).get(node)
-    if not data:
+    clock_fields = index.model_timeline.state(t).get("clocks", {}).get(node)
+    if not clock_fields:
         return [0.0], 0.0
-    condition = ClockCondition.read(data)
+    condition = ClockCondition.read(clock_fields)
     offsets = [condition.error_at(t) * 1e9]
     for _, amplitude, _ in condition.strobes:
         # Near a strobe edge, either level may have been measured.
@@ -171,9 +171,9 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
             continue
         # If another clock fault is still active, the offsets must match that one.
         if index.model_timeline.state(t).get("clocks", {}).get(node):
-            expected, drift_ns = _expected(index, node, t)
+            allowed_offsets, drift_ns = _expected(index, node, t)
             is_restored = all(
-                _is_expected(offset, expected, TOLERANCE_NS + drift_ns)
+                _is_expected(offset, allowed_offsets, TOLERANCE_NS + drift_ns)
                 for _, offset in event.get("offset_ns") or ()
             )
         else:
@@ -207,12 +207,12 @@ def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict
     The agent's report that a clock was restored is not sufficient.
     """
     problems: dict[str, str] = {}
-    for t, node, pid, offset, error, _ in _measurements(index, since, index.last_t):
-        if node not in nodes or node in problems or offset is None:
+    for t, node, pid, offset_ns, error_ns, _ in _measurements(index, since, index.last_t):
+        if node not in nodes or node in problems or offset_ns is None:
             continue
-        if abs(offset) > max(TOLERANCE_NS, error or 0.0) and not _may_be_skewed(index, node, t):
+        if abs(offset_ns) > max(TOLERANCE_NS, error_ns or 0.0) and not _may_be_skewed(index, node, t):
             problems[node] = (
-                f"process {pid} still had a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
+                f"process {pid} still had a clock offset of {_seconds(offset_ns)} at {t - index.start:.2f} s"
             )
     return problems
 

@@ -51,28 +51,32 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     if not resets:
         return ClaimResult(None, None, why="the agent did not report resetting any connections")
     reset_at = float(resets[-1]["t"])
-    destroyed = sum(int(event.get("destroyed") or 0) for event in resets)
-    remaining = sum(int(event.get("left") or 0) for event in resets)
+    destroyed_count = sum(int(event.get("destroyed") or 0) for event in resets)
+    remaining_count = sum(int(event.get("left") or 0) for event in resets)
     survivors = [f"{a}–{b}" for event in checks for a, b in event.get("left", ())]
-    summary = f"{destroyed} destroyed, {remaining} left" if remaining else f"{destroyed} destroyed"
-    had_connections = bool(destroyed or remaining)
-    all_destroyed = not remaining if had_connections else None
+    summary = (
+        f"{destroyed_count} destroyed, {remaining_count} left"
+        if remaining_count
+        else f"{destroyed_count} destroyed"
+    )
+    had_connections = bool(destroyed_count or remaining_count)
+    all_destroyed = not remaining_count if had_connections else None
     evidence = [Evidence("connections", "none left", summary, reset_at, all_destroyed)]
     if checks:
-        before = sum(int(event.get("before") or 0) for event in checks)
+        count_before = sum(int(event.get("before") or 0) for event in checks)
         text = (
-            f"of {before} earlier connections, {names(survivors, 5)} survived"
+            f"of {count_before} earlier connections, {names(survivors, 5)} survived"
             if survivors
-            else f"none of {before} earlier connections survived"
+            else f"none of {count_before} earlier connections survived"
         )
         evidence.append(
             Evidence("connections before and after the reset", "none survives", text, reset_at, not survivors)
         )
-    if remaining or survivors:
+    if remaining_count or survivors:
         return ClaimResult(
             False, None, reset_at, None, tuple(evidence), f"connections survived the reset: {summary}"
         )
-    if not destroyed:
+    if not destroyed_count:
         return ClaimResult(None, None, reset_at, None, tuple(evidence), "there was no connection to reset")
     if not any(int(event.get("before") or 0) for event in checks):
         reason = (
@@ -149,9 +153,11 @@ def _connections(reply: Mapping[str, Any]) -> set[Connection]:
     Each stream is (node, peer, "local port>remote port", bytes), and both ends of a connection may list it.
     """
     connections = set()
-    for a, b, key, _ in reply["streams"]:
-        local, _, remote = str(key).partition(">")
-        connections.add((a, b, f"{local}>{remote}") if a <= b else (b, a, f"{remote}>{local}"))
+    for a, b, port_pair, _ in reply["streams"]:
+        local_port, _, remote_port = str(port_pair).partition(">")
+        connections.add(
+            (a, b, f"{local_port}>{remote_port}") if a <= b else (b, a, f"{remote_port}>{local_port}")
+        )
     return connections
 
 

@@ -40,12 +40,12 @@ def _restarts(occurrence: Occurrence, node: str) -> bool:
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
     """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
-    later = (
+    later_occurrences = (
         other
         for other in index.occurrences.values()
         if occurrence.end is not None and other.start > occurrence.end
     )
-    return min((other.start for other in later if _restarts(other, node)), default=inf)
+    return min((other.start for other in later_occurrences if _restarts(other, node)), default=inf)
 
 
 def unverified_wipe(occurrence: Occurrence, evidence: tuple[Evidence, ...]) -> str:

@@ -46,38 +46,48 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     """
     end = index.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
-    gaps: list[str] = []
+    unverified_reasons: list[str] = []
     heals: list[tuple[bool | None, str]] = []
-    refuted = False
+    disproved = False
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     for node in nodes:
-        hosts = index.model_timeline.state((interval.start + end) / 2).get("dns", {}).get(node, ())
+        blocked_hostnames = (
+            index.model_timeline.state((interval.start + end) / 2).get("dns", {}).get(node, ())
+        )
         before = _last_responses(index, node, 0.0, interval.start)
         after = _first_responses(index, node, end, float("inf"))
-        reason = _baseline_problem(before, hosts)
+        reason = _baseline_problem(before, blocked_hostnames)
         checks = list(_checks(index, node, interval.start, end + TOLERANCE_S))
         if reason or not checks:
-            gaps.append(f"{node}: {reason or 'DNS was not queried during the fault'}")
+            unverified_reasons.append(f"{node}: {reason or 'DNS was not queried during the fault'}")
             continue
         for t, responses in checks:
-            summary, resolved = _compare_responses(before, responses, hosts)
-            refuted = refuted or bool(resolved)
+            summary, unaffected = _compare_responses(before, responses, blocked_hostnames)
+            disproved = disproved or bool(unaffected)
             control_ok = all(
-                _has_response(response) for host, response in responses.items() if host not in hosts
+                _has_response(response)
+                for host, response in responses.items()
+                if host not in blocked_hostnames
             )
-            agrees = three_valued(disproved=bool(resolved), unverified=not control_ok)
-            if not control_ok and not resolved:
-                gaps.append(f"{node}: the control DNS query also failed")
+            agrees = three_valued(disproved=bool(unaffected), unverified=not control_ok)
+            if not control_ok and not unaffected:
+                unverified_reasons.append(f"{node}: the control DNS query also failed")
             evidence.append(
-                Evidence(f"DNS queries from {node}", f"DNS failure for {names(hosts, 3)}", summary, t, agrees)
+                Evidence(
+                    f"DNS queries from {node}",
+                    f"DNS failure for {names(blocked_hostnames, 3)}",
+                    summary,
+                    t,
+                    agrees,
+                )
             )
         if not occurrence.permanent:
-            heals.append(_healed(index, node, hosts, before, after, end, evidence))
-    effective = three_valued(disproved=refuted, unverified=bool(gaps) or not evidence)
+            heals.append(_healed(index, node, blocked_hostnames, before, after, end, evidence))
+    effective = three_valued(disproved=disproved, unverified=bool(unverified_reasons) or not evidence)
     healed, heal_problem = all_healed(heals)
     reason = ""
     if effective is None:
-        reason = gaps[0] if gaps else "no DNS query was sent from any node"
+        reason = unverified_reasons[0] if unverified_reasons else "no DNS query was sent from any node"
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(index, interval, end, measured)
 
@@ -123,11 +133,11 @@ def _baseline_problem(before: Responses | None, hosts: Any) -> str:
 
 def _compare_responses(before: Responses | None, responses: Responses, hosts: Any) -> tuple[str, list[str]]:
     """Return a summary of the responses and the targeted hostnames that resolved as before."""
-    earlier = before or {}
+    baseline = before or {}
     unaffected = [
         host
         for host in hosts
-        if host in responses and _has_response(responses[host]) and responses[host] == earlier.get(host)
+        if host in responses and _has_response(responses[host]) and responses[host] == baseline.get(host)
     ]
     descriptions = [
         f"{host}: {'answered' if _has_response(reply) and reply.get('why') == OK else reply.get('why')}"
@@ -152,8 +162,8 @@ def _healed(
     ``hosts`` are the hostnames that the fault blocked. ``before`` and ``after`` are the node's DNS responses
     before the fault and after its ``end``. The result is None if a control query also failed.
     """
-    blocked = index.model_timeline.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
-    unblocked = [host for host in hosts if host not in blocked]
+    still_blocked = index.model_timeline.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
+    unblocked = [host for host in hosts if host not in still_blocked]
     if after is None or not unblocked:
         return None, f"DNS was not queried from {node} after the heal"
     changed = [host for host in unblocked if host in after and after[host] != (before or {}).get(host)]
@@ -198,7 +208,7 @@ class DnsMeasurement(Measurement):
                 self._blocked_hosts[occurrence.name] = self._hosts_by_node(occurrence, phase.change.at_s)
             now, until, available_s = phase.now_s, phase.until_s, phase.available_s
             # For an occurrence that is no longer active, the query verifies its heal.
-            ended = "" if is_active else occurrence.name
+            ended_occurrence = "" if is_active else occurrence.name
             last_query_s = (
                 now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             )
@@ -209,7 +219,9 @@ class DnsMeasurement(Measurement):
                 if available_s > MIN_QUERY_TIMEOUT_S
                 else ()
             ):
-                self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended))
+                self._run.at(
+                    now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended_occurrence)
+                )
                 if is_active and last_query_s > now + SETTLE_S + QUERY_TIMEOUT_S:
                     self._run.at(last_query_s, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 

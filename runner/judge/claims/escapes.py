@@ -29,12 +29,12 @@ def escaped(
     Only faults with a claim that can lapse can be evaded.
     """
     spans = []
-    has_lapses = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
+    can_be_evaded = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
     for event in index.location_events:
         until = float(event["t"])
         since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
-        if event.get("node") in occurrence.involved_nodes and has_lapses and min(until, end) > since:
+        if event.get("node") in occurrence.involved_nodes and can_be_evaded and min(until, end) > since:
             spans.append((str(event["node"]), since, min(until, end)))
     return spans
 

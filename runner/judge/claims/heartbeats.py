@@ -40,14 +40,14 @@ class Heartbeats:
 
     def passed_before(self, start: float) -> bool:
         """Check whether heartbeats ever passed before ``start``."""
-        return any(through and since < start for since, through in self.transitions)
+        return any(passing and since < start for since, passing in self.transitions)
 
     def state(self, t: float) -> bool | None:
         """Return whether heartbeats passed at ``t``, or None if unknown."""
         state = None
-        for since, through in self.transitions:
+        for since, passing in self.transitions:
             if since <= t:
-                state = through
+                state = passing
         return state
 
     def first(self, through: bool, start: float, end: float) -> float | None:
@@ -61,8 +61,8 @@ class Heartbeats:
 
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
         """Yield the time ranges in which heartbeats passed (``through``) or were dropped."""
-        last = (self.index.last_t, None)
-        for (since, passing), (until, _) in pairwise([*self.transitions, last]):
+        end_of_journal = (self.index.last_t, None)
+        for (since, passing), (until, _) in pairwise([*self.transitions, end_of_journal]):
             if passing is through:
                 yield since, until
 
@@ -89,10 +89,10 @@ class Heartbeats:
         """Return the first time from a fault's ``end`` on at which no fault cuts this pair; None if never."""
         if not self.is_cut(end + 2 * TOLERANCE_S):
             return end
-        later = (
+        later_change_times = (
             change.done for change in self.index.model_timeline.changes if change.at > end + 2 * TOLERANCE_S
         )
-        return next((t for t in later if not self.is_cut(t)), None)
+        return next((t for t in later_change_times if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
         """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
@@ -154,24 +154,24 @@ def verify_heal(
         )
     # Pairs that other faults still cut can only be checked later, so they are a fallback.
     checked = [(heartbeats, t) for heartbeats, t in uncut if t == end] or uncut
-    resumed_times = [heartbeats.first(True, t, index.last_t) for heartbeats, t in checked]
+    resume_times = [heartbeats.first(True, t, index.last_t) for heartbeats, t in checked]
     not_resumed = [
         (heartbeats, t)
-        for (heartbeats, t), resumed_at in zip(checked, resumed_times, strict=True)
+        for (heartbeats, t), resumed_at in zip(checked, resume_times, strict=True)
         if resumed_at is None
     ]
     still_blocked = [
         (heartbeats, t) for heartbeats, t in not_resumed if heartbeats.state(index.last_t) is False
     ]
-    resumed_at_times = [t for t in resumed_times if t is not None]
+    known_resume_times = [t for t in resume_times if t is not None]
     if (
         not still_blocked
-        and not resumed_at_times
+        and not known_resume_times
         and any(heartbeats.state(index.last_t) is None for heartbeats, _ in checked)
     ):
         return None, None, "reachability between the nodes could no longer be observed"
     if not still_blocked:
-        return True, max(resumed_at_times, default=end), ""
+        return True, max(known_resume_times, default=end), ""
     text = f"heartbeats {names([heartbeats.name for heartbeats, _ in still_blocked], 5)} still blocked"
     # Silence shows a failed heal only if it was observed for long enough.
     watched_s = index.observed_until - max(t for _, t in still_blocked)
@@ -183,10 +183,10 @@ def verify_heal(
 def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
     """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
     for since, until in index.monitor_gaps:
-        begin, stop = max(since, start), min(until, end)
-        if stop - begin > MAX_GAP_S:
+        overlap_start, overlap_end = max(since, start), min(until, end)
+        if overlap_end - overlap_start > MAX_GAP_S:
             return (
-                f"no heartbeat was sent {format_span(begin, stop, index.start)}: "
+                f"no heartbeat was sent {format_span(overlap_start, overlap_end, index.start)}: "
                 "the host or the monitor process was stalled"
             )
     return ""

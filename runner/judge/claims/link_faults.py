@@ -66,12 +66,14 @@ class ParameterResult:
 def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the link conditions in one interval of a fault occurrence."""
     end = index.closed if interval.end is None else interval.end
-    during = [
+    checks_during_fault = [
         check
         for check in _checks(index, interval.start, end + TOLERANCE_S)
         if check.event.get("trial") == occurrence.name
     ]
-    pairs_by_check = [(check, list(_cases(index, occurrence, check, interval, end))) for check in during]
+    pairs_by_check = [
+        (check, list(_cases(index, occurrence, check, interval, end))) for check in checks_during_fault
+    ]
     results = [
         result
         for check, pairs in pairs_by_check
@@ -81,7 +83,7 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     if not results:
         reason = (
             "the affected links are partitioned and cannot be measured"
-            if any(_has_cut_pair(index, check) for check in during)
+            if any(_has_cut_pair(index, check) for check in checks_during_fault)
             else "the affected links were not measured"
         )
     healed, heal_problem, heal_results = _verify_heal(
@@ -117,8 +119,10 @@ def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> li
 
 def _constant_condition(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
     """Return the pair's condition during a measurement, or None if it was cut or changed."""
-    changes = [change.at for change in index.model_timeline.changes if check.since < change.at <= check.until]
-    times = (check.since, *changes)
+    change_times = [
+        change.at for change in index.model_timeline.changes if check.since < change.at <= check.until
+    ]
+    times = (check.since, *change_times)
     if any(index.model_timeline.is_cut(t, *pair) for t in times):
         return None
     conditions = {condition(index.model_timeline.state(t), *pair) for t in times}
@@ -153,9 +157,9 @@ def _cases(
                     *_baseline(index, occurrence, pair, interval.start, end),
                 )
             )
-    units = interval.units
-    touched = [case for case in cases if units is None or set(case.pair) & units]
-    yield from (case for case in touched or cases if case.parameters)
+    faulted_nodes = interval.units
+    faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
+    yield from (case for case in faulted_cases or cases if case.parameters)
 
 
 def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
@@ -176,9 +180,9 @@ def _baseline(
     for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
         for measured_pair, stats in check.stats_by_pair():
             if measured_pair == pair and not stats.unreliable_reason and stats.median is not None:
-                constant = _constant_condition(index, check, pair)
-                if constant is not None:
-                    return stats, constant
+                baseline_condition = _constant_condition(index, check, pair)
+                if baseline_condition is not None:
+                    return stats, baseline_condition
     return None, LinkCondition()
 
 
@@ -206,24 +210,24 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
 
     Each pair's ``agrees`` is True for a match, False for a mismatch, and None if it is inconclusive.
     """
-    matches = [(case, compare_parameter(parameter, case, level)) for case in group]
-    refuting = [(case, comparison) for case, comparison in matches if comparison.agrees is False]
-    agreeing = [(case, comparison) for case, comparison in matches if comparison.agrees]
+    compared = [(case, compare_parameter(parameter, case, level)) for case in group]
+    refuting = [(case, comparison) for case, comparison in compared if comparison.agrees is False]
+    agreeing = [(case, comparison) for case, comparison in compared if comparison.agrees]
     if refuting:
-        shown = tuple(
+        counterexamples = tuple(
             _evidence(check, parameter, [case], comparison) for case, comparison in refuting[:SHOWN]
         )
-        return ParameterResult(parameter, False, shown)
-    reason = next((comparison.why for _, comparison in matches if comparison.agrees is None), "")
+        return ParameterResult(parameter, False, counterexamples)
+    reason = next((comparison.why for _, comparison in compared if comparison.agrees is None), "")
     if agreeing and parameter in PROBABILITIES and not reason:
         reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
-    reported = agreeing or matches
+    reported = agreeing or compared
     cases = [case for case, _ in reported]
     comparisons = [comparison for _, comparison in reported]
-    match = comparisons[0] if len(comparisons) == 1 else _summarize_pairs(parameter, comparisons, cases)
+    summary = comparisons[0] if len(comparisons) == 1 else _summarize_pairs(parameter, comparisons, cases)
     is_ambiguous = parameter in PROBABILITIES and bool(reason)
     agrees = True if agreeing and not is_ambiguous else None
-    evidence = _evidence(check, parameter, cases, Match(agrees, match.seen))
+    evidence = _evidence(check, parameter, cases, Match(agrees, summary.seen))
     return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
 
 
@@ -269,17 +273,17 @@ def _verify_heal(
     """
     if occurrence.permanent:
         return None, "", []
-    pending = {case.pair: case for case in cases}
+    unchecked_pairs = {case.pair: case for case in cases}
     findings: list[ParameterResult] = []
     # For each pair, use the first measurement in which its condition differs from that during the fault.
     # The fault's condition is now the alternative to rule out.
     for check in _checks(index, end, float("inf"), " after the heal"):
-        measured = []
+        after_heal = []
         for pair, stats in check.stats_by_pair():
-            during_fault = pending.get(pair)
+            during_fault = unchecked_pairs.get(pair)
             expected = _constant_condition(index, check, pair) if during_fault else None
             if during_fault is not None and expected is not None and expected != during_fault.expected:
-                measured.append(
+                after_heal.append(
                     MeasuredPair(
                         pair,
                         stats,
@@ -289,8 +293,8 @@ def _verify_heal(
                         during_fault.base_condition,
                     )
                 )
-                del pending[pair]
-        findings += _findings(check, measured)
+                del unchecked_pairs[pair]
+        findings += _findings(check, after_heal)
     agrees, reason = _combine(findings)
     if agrees is False:
         counterexample = next(
@@ -340,11 +344,13 @@ class LinkMeasurement(Measurement):
                 self._schedule_during(occurrence, phase)
             elif self._conditions.get(occurrence.name):
                 # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
-                after = {
-                    pair: _with_rate(phase.change.model.link(*pair), previous.rate_bit_s)
-                    for pair, previous in self._conditions[occurrence.name].items()
+                conditions_after_heal = {
+                    pair: _with_rate(phase.change.model.link(*pair), during_fault.rate_bit_s)
+                    for pair, during_fault in self._conditions[occurrence.name].items()
                 }
-                measure = partial(self._measure_after, occurrence.name, after, phase.available_s)
+                measure = partial(
+                    self._measure_after, occurrence.name, conditions_after_heal, phase.available_s
+                )
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, occurrence: PlannedOccurrence, total: NetworkModel, t: float) -> list[Pair]:
@@ -363,7 +369,7 @@ class LinkMeasurement(Measurement):
             at_s,
             among=[other for other in phase.plan.occurrences if other.name != occurrence.name],
         )
-        without = {pair: model_without_fault.link(*pair) for pair in pairs}
+        conditions_without_fault = {pair: model_without_fault.link(*pair) for pair in pairs}
         self._conditions.setdefault(occurrence.name, {}).update(expected)
         # Measure a second time only if the fault ends with this phase.
         second_at_s = None
@@ -371,7 +377,9 @@ class LinkMeasurement(Measurement):
             second_at_s = self._last_time(expected, until, available_s)
         link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
         per_measurement_s = available_s if second_at_s is None else available_s / 2
-        measure = partial(self._measure_phase, occurrence.name, link_states, per_measurement_s, without)
+        measure = partial(
+            self._measure_phase, occurrence.name, link_states, per_measurement_s, conditions_without_fault
+        )
         if pairs and self._measured_as.get(occurrence.name) != link_states:
             self._run.at(phase.now_s + SETTLE_S, measure)
         if pairs and second_at_s is not None:
@@ -390,9 +398,9 @@ class LinkMeasurement(Measurement):
             for duration_s in (available_s, available_s / 2)
         )
         is_probabilistic = any(
-            getattr(expected_condition, part)
+            getattr(expected_condition, parameter)
             for expected_condition in expected.values()
-            for part in PROBABILITIES
+            for parameter in PROBABILITIES
         )
         fits = sum(len(request.pairs) for request in half_time_requests) == len(expected) and all(
             request.over_s >= MIN_DURATION_S for request in half_time_requests

@@ -65,23 +65,23 @@ def chosen_pairs(
     order = {node: i for i, node in enumerate(total.nodes)}
     blocks, shaped = total.on_links(LinkCondition)
     sorted_blocks = [sorted(b, key=order.__getitem__) for b in blocks]
-    by_blocks: dict[tuple[int, int], list[Pair]] = {}
-    links = random.Random(seed).sample(list(shaped), len(shaped))
-    for i, j in links:
+    pairs_by_link: dict[tuple[int, int], list[Pair]] = {}
+    shuffled_links = random.Random(seed).sample(list(shaped), len(shaped))
+    for i, j in shuffled_links:
         # Stop once enough links have a pair.
-        if sum(map(bool, by_blocks.values())) == MAX_PAIRS:
+        if sum(map(bool, pairs_by_link.values())) == MAX_PAIRS:
             break
         rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
         # Random picks may be unusable, so the attempts are limited.
         for _ in range(20):
             a, b = rng.choice(sorted_blocks[i]), rng.choice(sorted_blocks[j])
-            block_pairs = by_blocks.setdefault((i, j), [])
-            if a != b and (a, b) not in block_pairs and together(a, b) and own.link(a, b):
-                block_pairs.append((a, b))
-            if len(block_pairs) == PAIRS_PER_LINK:
+            link_pairs = pairs_by_link.setdefault((i, j), [])
+            if a != b and (a, b) not in link_pairs and together(a, b) and own.link(a, b):
+                link_pairs.append((a, b))
+            if len(link_pairs) == PAIRS_PER_LINK:
                 break
-    pairs = [pair for chosen in by_blocks.values() for pair in chosen]
-    return pairs if len(pairs) <= MAX_PAIRS else [chosen[0] for chosen in by_blocks.values() if chosen]
+    pairs = [pair for chosen in pairs_by_link.values() for pair in chosen]
+    return pairs if len(pairs) <= MAX_PAIRS else [chosen[0] for chosen in pairs_by_link.values() if chosen]
 
 
 @dataclass(frozen=True)
@@ -97,8 +97,8 @@ class Request:
     @property
     def lasts_s(self) -> float:
         """The maximum duration of the measurement."""
-        trains = 0.0 if self.rate is None else _trains_s(len(self.pairs), self.rate, self.wait_s)
-        return self.over_s + self.wait_s + trains
+        bandwidth_test_s = 0.0 if self.rate is None else _trains_s(len(self.pairs), self.rate, self.wait_s)
+        return self.over_s + self.wait_s + bandwidth_test_s
 
     @property
     def within_s(self) -> float:
@@ -113,11 +113,11 @@ def requests(
 
     Measurements that would take longer than the available time, ``room_s`` seconds, are omitted.
     """
-    pairs_by_key: dict[tuple[str, float | None], list[Pair]] = {}
+    pairs_by_host_and_rate: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        pairs_by_key.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
+        pairs_by_host_and_rate.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
     planned = []
-    for (_, rate), pairs in pairs_by_key.items():
+    for (_, rate), pairs in pairs_by_host_and_rate.items():
         max_delay_s = max(
             conditions[measured_pair].delay_s + conditions[measured_pair].jitter_s for measured_pair in pairs
         )
@@ -151,35 +151,39 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     The result has ``blocks`` (groups of nodes) and ``pairs``: [source block, destination block, longest
     transit time, consecutive losses that indicate a cut].
     """
-    rules = [
+    rules_by_model = [
         tuple(rule for rule in model.rules if isinstance(rule.condition, LinkCondition)) for model in models
     ]
-    distinct = [NetworkModel(names, rules=link_rules) for link_rules in dict.fromkeys(rules) if link_rules]
-    if not distinct:
+    link_models = [
+        NetworkModel(names, rules=link_rules) for link_rules in dict.fromkeys(rules_by_model) if link_rules
+    ]
+    if not link_models:
         return None
     # Each block of the combined model lies within one block of every single model.
     combined = NetworkModel(
-        names, rules=tuple(dict.fromkeys(rule for model in distinct for rule in model.rules))
+        names, rules=tuple(dict.fromkeys(rule for model in link_models for rule in model.rules))
     )
     order = {node: i for i, node in enumerate(names)}
     blocks = [sorted(block, key=order.__getitem__) for block in combined.blocks()]
     worst: dict[tuple[int, int], tuple[float, int]] = {}
-    for model in distinct:
+    for model in link_models:
         model_blocks, shaped = model.on_links(LinkCondition)
         block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
-        needed = {link: (_slack(condition), _loss_run(condition)) for link, condition in shaped.items()}
+        tolerances_by_link = {
+            link: (_slack(condition), _loss_run(condition)) for link, condition in shaped.items()
+        }
         model_block_index = [block_of[block[0]] for block in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
             # A block with a single node has no link to itself.
             if (i != j or len(blocks[i]) > 1) and (
-                tolerances := needed.get((model_block_index[i], model_block_index[j]))
+                tolerances := tolerances_by_link.get((model_block_index[i], model_block_index[j]))
             ):
-                slack, loss_run = worst.get((i, j), (0.0, 1))
-                worst[i, j] = max(slack, tolerances[0]), max(loss_run, tolerances[1])
+                transit_s, loss_run = worst.get((i, j), (0.0, 1))
+                worst[i, j] = max(transit_s, tolerances[0]), max(loss_run, tolerances[1])
     pairs = [
-        [i, j, round(slack, 6), loss_run]
-        for (i, j), (slack, loss_run) in worst.items()
-        if slack or loss_run > 1
+        [i, j, round(transit_s, 6), loss_run]
+        for (i, j), (transit_s, loss_run) in worst.items()
+        if transit_s or loss_run > 1
     ]
     return {"blocks": blocks, "pairs": pairs}
 

@@ -20,6 +20,7 @@ from runner.records.events.writing import Write
 SETTLE_S = 0.4
 """The delay between a change and the first measurement, to let the change take effect."""
 BEFORE_END_S = 0.15
+"""The margin between the last measurement of a phase and the end of the phase."""
 OPEN_PHASE_SAMPLE_S = 5.0
 """The time of the last sample in an open-ended phase, relative to the start of the phase."""
 MAX_SPANS = 8

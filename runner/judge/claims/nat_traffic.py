@@ -186,11 +186,11 @@ class NatTraffic:
             return True
         if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's
             sent, received = ([flow for flow in flows if flow.is_active] for flows in (sent, received))
-        same_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
-        if same_ports - {port}:  # a listening port may be the source port of every peer
+        shared_source_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
+        if shared_source_ports - {port}:  # a listening port may be the source port of every peer
             return True
         if direction == "across":  # normally dropped, so only the source port is evidence
-            return bool(same_ports) and not uses_known_addresses
+            return bool(shared_source_ports) and not uses_known_addresses
         # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
         is_ruled_out = uses_known_addresses if protocol == "TCP" else is_external
         return bool(sent and received) and not is_ruled_out

@@ -27,8 +27,11 @@ class _Search:
     """The nodes that must all send; if empty, any node is enough."""
     senders: set[str] = field(default_factory=set)
     is_pending: bool = False
+    """Whether a request to the hosts awaits its response."""
     is_over: bool = False
+    """Whether the fault has ended, so that the next poll is the last."""
     is_done: bool = False
+    """Whether polling has stopped."""
     has_error: bool = False
 
 

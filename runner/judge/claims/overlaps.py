@@ -39,37 +39,46 @@ def _data_changes(
     """
     start, end = span
     was_wiped = False
-    previous = None
+    previous_version = None
     for change in index.model_timeline.changes:
-        current = change.state.get("versions", {}).get(node)
+        current_version = change.state.get("versions", {}).get(node)
         if start - _SAME_INSTANT_S <= change.scheduled_at <= end + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:
                 yield change, "be wiped"
-            elif previous == version and current not in (None, version):
-                yield change, f"switch to {current}"
+            elif previous_version == version and current_version not in (None, version):
+                yield change, f"switch to {current_version}"
         # Every state during a kill repeats its wipe, but only the first one removes data.
         was_wiped = bool(change.state.get("status", {}).get(node, {}).get("wipe"))
-        previous = current
+        previous_version = current_version
 
 
 def early_restart(index: JournalIndex, node: str, due: float) -> str:
-    """Describe the container replacement that kept the node down at ``due``, or return an empty string."""
+    """Explain that a node's restart was ``due`` while its container was still being replaced.
+
+    A wipe or an upgrade can replace the container. Return an empty string if no replacement had begun by
+    ``due`` (run clock), or if the node had started again since the latest one began.
+    """
     # An event that is not ``done`` marks the beginning of a replacement.
-    replacements = [
+    begun_replacements = [
         event
         for event in index.replacements
         if event["node"] == node and not event["done"] and event["t"] < due
     ]
-    starts = [
+    process_start_times = [
         event["t"]
         for event in index.lifecycle_events
         if event["event"] == "started" and event.get("node") == node
     ]
-    # The first start of a waiting node also counts as a replacement.
-    last_start = max((t for t in starts if t <= due), default=None)
-    if not replacements or last_start is None or last_start >= replacements[-1]["t"]:
+    # A node that had never started is exempt: the first start of a node that waits for a step is also
+    # journaled as a replacement.
+    last_process_start = max((t for t in process_start_times if t <= due), default=None)
+    if (
+        not begun_replacements
+        or last_process_start is None
+        or last_process_start >= begun_replacements[-1]["t"]
+    ):
         return ""
-    cause = "a wipe" if replacements[-1]["wipe"] else "an upgrade"
+    cause = "a wipe" if begun_replacements[-1]["wipe"] else "an upgrade"
     return (
         f"{node} was due to restart at {due - index.start:.2f} s, before it was back from {cause}; {REMEDY}"
     )

@@ -172,8 +172,8 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     count, total = (sum(column) for column in zip(*counts, strict=True))
     low, high = confidence_interval(count, total, level)
     # The alternative is ruled out if its expected range lies outside the confidence interval.
-    least, most = _range(part, cases[0].alternative, cases[0])
-    if low > most or high < least:
+    alternative_min, alternative_max = _range(part, cases[0].alternative, cases[0])
+    if low > alternative_max or high < alternative_min:
         return ""
     expected, other = (
         format_percent(getattr(link, part)) for link in (cases[0].expected, cases[0].alternative)
@@ -212,12 +212,12 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
     """Return the expected range of the fraction of affected packets; link impairments can interact."""
     if parameter == "loss":
         # A corrupted header also loses the packet, and a duplicate can make up for a lost one.
-        high = 1 - (1 - link.loss) * (1 - HEADER_FRACTION * link.corrupt)
-        base = case.base
-        if base is not None and base.sent >= MIN_PACKETS and not case.base_condition.loss:
+        max_loss = 1 - (1 - link.loss) * (1 - HEADER_FRACTION * link.corrupt)
+        baseline = case.base
+        if baseline is not None and baseline.sent >= MIN_PACKETS and not case.base_condition.loss:
             # Add the network's baseline packet loss.
-            high = 1 - (1 - high) * (base.received / base.sent)
-        return link.loss * (1 - link.duplicate), high
+            max_loss = 1 - (1 - max_loss) * (baseline.received / baseline.sent)
+        return link.loss * (1 - link.duplicate), max_loss
     if parameter == "duplicate":
         return link.duplicate * (1 - link.loss) ** 2, link.duplicate
     if parameter == "corrupt":
@@ -243,12 +243,12 @@ def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
     if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.stats.gap_s:
         return Match(None, f"{count} of {total}", "the delay is too short for packets to be reordered")
     low, high = confidence_interval(count, total, level)
-    least, most = _range(parameter, case.expected, case)
+    expected_min, expected_max = _range(parameter, case.expected, case)
     text = (
         f"{100 * count / total:.3g}% of {total} packets "
         f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
     )
-    return Match(low <= most + NOISE_FRACTION and high >= least - NOISE_FRACTION, text)
+    return Match(low <= expected_max + NOISE_FRACTION and high >= expected_min - NOISE_FRACTION, text)
 
 
 # -- delay and jitter
@@ -265,40 +265,45 @@ def quantile(c: LinkCondition, q: float) -> float:
 def _time(parameter: str, case: MeasuredPair) -> Match:
     """Compare the measured increase in delay or jitter over the baseline with the expected increase.
 
-    The result is inconclusive unless the measurement is closer to the expected one.
+    The result is inconclusive unless the measurement is closer to the expected increase than to that of the
+    alternative condition.
+
+    ``parameter`` is "delay_s" or "jitter_s".
     """
-    stats, base = case.stats, case.base
+    stats, baseline = case.stats, case.base
     if stats.median is None or stats.p90 is None:
         return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
-    if base is None or base.median is None or base.p90 is None:
+    if baseline is None or baseline.median is None or baseline.p90 is None:
         return Match(None, _ms(stats.median), "no measurement without the fault to compare with")
     if parameter == "delay_s":
-        measured = stats.median - base.median
-        expected, other = (
+        measured = stats.median - baseline.median
+        expected, alternative = (
             quantile(link, 0.5) - quantile(case.base_condition, 0.5)
             for link in (case.expected, case.alternative)
         )
         # The second term allows for the sampling error of a median under jitter.
-        slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.expected.jitter_s / stats.sent**0.5
+        tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.expected.jitter_s / stats.sent**0.5
     else:
         # Jitter is measured as the spread between the median and the 90th percentile.
-        measured = stats.p90 - stats.median - (base.p90 - base.median)
-        expected, other = (
+        measured = stats.p90 - stats.median - (baseline.p90 - baseline.median)
+        expected, alternative = (
             _spread(link) - _spread(case.base_condition) for link in (case.expected, case.alternative)
         )
-        slack = max(DELAY_S, JITTER_SHARE * abs(expected))
-    slack += stats.late_s
+        tolerance_s = max(DELAY_S, JITTER_SHARE * abs(expected))
+    tolerance_s += stats.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
-    queue = float("inf") if case.expected.rate_bit_s else 0.0
+    max_queueing_s = float("inf") if case.expected.rate_bit_s else 0.0
     if parameter == "delay_s":
-        text = f"{_ms(measured)} more than without the fault, ±{_ms(slack)}"
+        text = f"{_ms(measured)} more than without the fault, ±{_ms(tolerance_s)}"
     else:
-        text = f"{_ms(measured)} more spread between p50 and p90, ±{_ms(slack)}"
-    if not expected - slack <= measured <= expected + slack + queue:
+        text = f"{_ms(measured)} more spread between p50 and p90, ±{_ms(tolerance_s)}"
+    if not expected - tolerance_s <= measured <= expected + tolerance_s + max_queueing_s:
         return Match(False, text)
-    if abs(measured - expected) >= abs(measured - other):
+    if abs(measured - expected) >= abs(measured - alternative):
         return Match(
-            None, text, f"{LABELS[parameter]} of {_ms(expected)} cannot be distinguished from {_ms(other)}"
+            None,
+            text,
+            f"{LABELS[parameter]} of {_ms(expected)} cannot be distinguished from {_ms(alternative)}",
         )
     return Match(True, text)
 
@@ -347,12 +352,12 @@ def _rate(case: MeasuredPair) -> Match:
     if stats.rate < (1 - RATE_SHARE) * limit * delivery_ratio:
         reason = f"only {text}: the nodes' own traffic used the rest, or the link is slower than the limit"
         return Match(None, text, reason)
-    base = case.base
-    if base is not None and base.rate is not None and base.rate < (1 + RATE_SHARE) * limit:
+    baseline = case.base
+    if baseline is not None and baseline.rate is not None and baseline.rate < (1 + RATE_SHARE) * limit:
         return Match(
             None,
             text,
-            f"throughput was only {_bits(base.rate)} without the limit, so the limit has no effect",
+            f"throughput was only {_bits(baseline.rate)} without the limit, so the limit has no effect",
         )
     return Match(True, text)
 

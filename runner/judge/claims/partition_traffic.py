@@ -57,11 +57,11 @@ class PartitionTraffic:
         self._connected_before |= {(a, b) for a, b, _ in self._last}
         self._unix |= {(a, b) for a, b in unix}
         self._together |= {(a, b) for a, b in together}
-        current = {(a, b, str(key)): acked for a, b, key, acked in streams}
+        acked_bytes = {(a, b, str(key)): acked for a, b, key, acked in streams}
         # A connection carried data if its acknowledged bytes grew since the previous sample.
-        for key in current.keys() & self._last.keys():
-            (self._moved if current[key] > self._last[key] else self._idle).add(key)
-        self._last = current
+        for key in acked_bytes.keys() & self._last.keys():
+            (self._moved if acked_bytes[key] > self._last[key] else self._idle).add(key)
+        self._last = acked_bytes
         self._since = at if self._since is None else self._since
         self._until = at
 

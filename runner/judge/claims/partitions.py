@@ -34,13 +34,13 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     before the fault count. An unmonitored link, a monitoring gap or a possible bypass is inconclusive.
     """
     end = index.closed if interval.end is None else interval.end
-    middle = active_midpoint(index, occurrence, interval, end)
-    pairs = _pairs(index, occurrence, interval.start, end, middle)
+    fault_midpoint = active_midpoint(index, occurrence, interval, end)
+    monitored = _pairs(index, occurrence, interval.start, end, fault_midpoint)
     # The heartbeats of a step that is scheduled at run time may begin after the step was due.
     change = index.model_timeline.near(interval.start)
-    applied = max(interval.start, change.at) if change else interval.start
-    usable = [heartbeats for heartbeats in pairs if heartbeats.passed_before(applied)]
-    excluded = [heartbeats for heartbeats in pairs if heartbeats not in usable]
+    injected_at = max(interval.start, change.at) if change else interval.start
+    usable = [heartbeats for heartbeats in monitored if heartbeats.passed_before(injected_at)]
+    excluded = [heartbeats for heartbeats in monitored if heartbeats not in usable]
     evidence: list[Evidence] = []
     if excluded:
         text = names([heartbeats.name for heartbeats in excluded], 5)
@@ -62,7 +62,7 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     stop_times = [
         t for heartbeats in cut_at_start if (t := heartbeats.first(False, interval.start, end)) is not None
     ]
-    stopped = [heartbeats for heartbeats in usable if heartbeats.state(middle) is False]
+    stopped = [heartbeats for heartbeats in usable if heartbeats.state(fault_midpoint) is False]
     if stopped:
         text = f"heartbeats stopped on {len(stopped)} of {len(usable)} monitored node pairs"
         evidence.append(Evidence("heartbeats", "none pass", text, min(stop_times, default=None), not leaks))
@@ -76,23 +76,28 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     if not usable and not scan_times and not saw_connections:
         reason = (
             "no heartbeat, reachability scan or connection tested the partition"
-            if not pairs
+            if not monitored
             else "the node pairs were already unreachable before the fault"
         )
         return ClaimResult(None, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     is_disproved = bool(leaks or scan_leaks or traffic)
-    # Without a counterexample, one stopped pair or one scan is enough here. ``gap`` then checks the coverage.
+    # Without a counterexample, one stopped pair or one scan confirms the partition, unless there is a gap in
+    # the coverage.
     is_unobserved = bool(usable) and not stopped and not scan_times
     effective = three_valued(disproved=is_disproved, unverified=is_unobserved)
     observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
-    gap = "" if scan_times or is_disproved else _unmonitored_link(index, occurrence, middle, observed_pairs)
-    gap = (
-        gap
-        or _never_reachable(index, occurrence, middle, pairs)
+    coverage_gap = (
+        ""
+        if scan_times or is_disproved
+        else _unmonitored_link(index, occurrence, fault_midpoint, observed_pairs)
+    )
+    coverage_gap = (
+        coverage_gap
+        or _never_reachable(index, occurrence, fault_midpoint, monitored)
         or monitoring_gap(index, interval.start, end)
         or bypass_reason(index, occurrence)
     )
-    if effective and gap:
+    if effective and coverage_gap:
         effective = None
     first_scan_at = scan_times[0] if scan_times else None
     return ClaimResult(
@@ -101,7 +106,9 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         max(stop_times, default=first_scan_at),
         healed_at,
         tuple(evidence),
-        why="" if effective is not None else gap or "the partition was too short to verify with heartbeats",
+        why=""
+        if effective is not None
+        else coverage_gap or "the partition was too short to verify with heartbeats",
         why_left=heal_problem,
     )
 
@@ -120,26 +127,35 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
 
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
-    """Return the midpoint of the time in which the partition is both applied and observable."""
+    """Return a run-clock time well inside a partition's interval, at which to look up its cuts.
+
+    The time is halfway from when the agents had applied the partition to ``end``, or to the first loss of an
+    involved node if that came earlier.
+    """
     observable_until = min(
-        (since for node, since in index.unobservable_since.items() if node in occurrence.involved_nodes),
+        (lost_at for node, lost_at in index.unobservable_since.items() if node in occurrence.involved_nodes),
         default=end,
     )
-    change = index.model_timeline.near(interval.start)
-    applied_at = max(interval.start, change.done) if change else interval.start
+    injection = index.model_timeline.near(interval.start)
+    applied_at = max(interval.start, injection.done) if injection else interval.start
     return (applied_at + min(end, observable_until)) / 2
 
 
 def _pairs(
     index: JournalIndex, occurrence: Occurrence, start: float, end: float, middle: float
 ) -> list[Heartbeats]:
-    """Return the monitored pairs that involve the fault occurrence and are cut in the model."""
-    cut = [
-        Heartbeats(index, f"{pair[0]}→{pair[1]}", pair, beats, partial(_is_cut, index, pair))
-        for pair, beats in index.heartbeats.items()
+    """Return the heartbeats that a partition from ``start`` to ``end`` should drop, one entry per node pair.
+
+    A pair must include one of the occurrence's nodes, and be cut in the model at the time ``middle`` (from
+    ``active_midpoint``). Pairs that other faults cut before and after this one are returned only if there are
+    no other pairs.
+    """
+    cut_heartbeats = [
+        Heartbeats(index, f"{pair[0]}→{pair[1]}", pair, transitions, partial(_is_cut, index, pair))
+        for pair, transitions in index.heartbeats.items()
         if set(pair) & occurrence.involved_nodes and index.model_timeline.is_cut(middle, *pair)
     ]
-    return cut_by(cut, start, end)
+    return cut_by(cut_heartbeats, start, end)
 
 
 def _is_cut(index: JournalIndex, pair: Pair, t: float) -> bool:
@@ -191,8 +207,8 @@ def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -i
     partition, so by default it counts whenever it was seen.
     """
     for event in index.streams:
-        inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
-        if event.get("trial") == occurrence.name and inside:
+        is_in_range = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
+        if event.get("trial") == occurrence.name and is_in_range:
             # ``beyond`` lists the node pairs that have a path which the partition cannot block.
             for a, b, reason in event.get("beyond", ()):
                 return f"{a} and {b} {reason}"
@@ -203,33 +219,33 @@ def _scan_evidence(
     index: JournalIndex, occurrence: Occurrence, start: float, end: float
 ) -> tuple[list[float], list[Evidence]]:
     """Return the times of usable reachability scans and up to three counterexamples from them."""
-    times, counterexamples = [], []
-    touched = occurrence.involved_nodes
-    order = [node.name for node in index.nodes]
-    margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
+    scan_times, counterexamples = [], []
+    involved = occurrence.involved_nodes
+    node_names = [node.name for node in index.nodes]
+    margin_s = SCAN_MARGIN_S + 2 * longest_transit_s(index)
     # Skip scans near a change of the model.
     for t, reach in index.reachability_scans:
         if (
-            not start + margin <= t <= end - margin
-            or len(index.model_timeline.between(t - margin, t + margin)) > 1
+            not start + margin_s <= t <= end - margin_s
+            or len(index.model_timeline.between(t - margin_s, t + margin_s)) > 1
         ):
             continue
         block = block_of(reach)
         _, cut_blocks = reach
         # Nodes that briefly escaped the partition are reported separately.
-        present = [node for node in order if node not in escaped_at(index, t)]
-        crossing = [
+        not_escaped = [node for node in node_names if node not in escaped_at(index, t)]
+        cut_pairs = [
             (a, b)
-            for a in present
-            for b in present
-            if (a in touched or b in touched) and index.model_timeline.is_cut(t, a, b)
+            for a in not_escaped
+            for b in not_escaped
+            if (a in involved or b in involved) and index.model_timeline.is_cut(t, a, b)
         ]
-        if not crossing:
+        if not cut_pairs:
             continue
-        times.append(t)
+        scan_times.append(t)
         leaking = [
             (a, b)
-            for a, b in crossing
+            for a, b in cut_pairs
             if a in block and b in block and (block[a], block[b]) not in cut_blocks
         ]
         if leaking:
@@ -239,26 +255,26 @@ def _scan_evidence(
             counterexamples.append(
                 Evidence("reachability scan", "no packet crosses the partition", finding, t, False)
             )
-    return times, counterexamples[:3]
+    return scan_times, counterexamples[:3]
 
 
 def traffic_across(
     index: JournalIndex, occurrence: Occurrence, start: float, end: float
 ) -> tuple[list[Evidence], bool]:
     """Return evidence of traffic across the partition, and whether any connection was observed."""
-    counterexamples, observed = [], False
+    counterexamples, saw_connections = [], False
     for event in index.streams:
         since, until = float(event["from"]), float(event["to"])
         if event.get("trial") != occurrence.name or since < start or until > end + TOLERANCE_S:
             continue
-        moved = [f"{a}–{b}" for a, b in event.get("moved", ())]
-        observed = observed or bool(moved or event.get("idle"))
-        if moved:
-            text = f"data was transferred on {names(moved, 5)} {format_span(since, until, index.start)}"
+        leaking = [f"{a}–{b}" for a, b in event.get("moved", ())]
+        saw_connections = saw_connections or bool(leaking or event.get("idle"))
+        if leaking:
+            text = f"data was transferred on {names(leaking, 5)} {format_span(since, until, index.start)}"
             counterexamples.append(
                 Evidence("connections across the partition", "no byte is acknowledged", text, since, False)
             )
-    return counterexamples, observed
+    return counterexamples, saw_connections
 
 
 CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut"), measure=StreamMeasurement),)

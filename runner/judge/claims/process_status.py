@@ -72,22 +72,22 @@ def _verify_lasting(
     end = index.closed if interval.end is None else interval.end
     nodes = _nodes(occurrence, interval)
     evidence: list[Evidence] = []
-    times: list[float] = []
+    report_times: list[float] = []
     unreported: list[str] = []
-    exited: list[str] = []
+    already_exited: list[str] = []
     unsampled: list[str] = []
     for node in nodes:
         event = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
         if event is not None:
-            times.append(float(event["t"]))
+            report_times.append(float(event["t"]))
             if _had_exited(index, event, claim):
-                exited.append(node)
+                already_exited.append(node)
         elif not _was_already_stopped(index, node, claim, interval.start):
             unreported.append(node)
-        late = _late_evidence(index, node, claim, interval, event)
-        if late is not None:
-            evidence.append(late)
-        stopped_at = times[-1] if event is not None else interval.start
+        late_evidence = _late_evidence(index, node, claim, interval, event)
+        if late_evidence is not None:
+            evidence.append(late_evidence)
+        stopped_at = report_times[-1] if event is not None else interval.start
         was_sampled, contradiction = _check_samples(index, occurrence, node, claim, stopped_at, end)
         if contradiction is not None:
             t, state = contradiction
@@ -95,33 +95,33 @@ def _verify_lasting(
             evidence.append(Evidence(f"sampled processes of {node}", EXPECTED[claim], text, t, False))
         elif not was_sampled:
             unsampled.append(node)
-        early_start = _premature_return(index, node, claim, stopped_at, end)
-        if early_start is not None:
-            t = float(early_start["t"])
+        early_return = _premature_return(index, node, claim, stopped_at, end)
+        if early_return is not None:
+            t = float(early_return["t"])
             summary = (
-                f"{node} was started again ({early_start.get('why')})"
+                f"{node} was started again ({early_return.get('why')})"
                 if claim == "down"
                 else f"{node} resumed"
             )
             text = f"{summary} at {t - index.start:.2f} s while '{occurrence.name}' should have been active"
             evidence.append(Evidence(f"processes of {node}", EXPECTED[claim], text, t, False))
     disproved = bool(evidence)
-    if not unreported and not exited and nodes:
+    if not unreported and not already_exited and nodes:
         text = f"{names(nodes, 6)}: {'gone' if claim == 'down' else 'stopped'}"
         evidence.append(
-            Evidence("processes", EXPECTED[claim], text, max(times, default=interval.start), True)
+            Evidence("processes", EXPECTED[claim], text, max(report_times, default=interval.start), True)
         )
     healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
     # If the runner stalled before it sent the fault, no report of a heal can follow.
     if healed is False and unreported == nodes and index.model_timeline.near(interval.start) is None:
         healed, heal_problem = None, "the fault was never applied"
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(unreported or exited or unsampled)),
+        three_valued(disproved=disproved, unverified=bool(unreported or already_exited or unsampled)),
         healed,
-        max(times, default=interval.start),
+        max(report_times, default=interval.start),
         healed_at,
         tuple(evidence),
-        _unverified_reason(claim, unreported, exited) or _unsampled_reason(unsampled),
+        _unverified_reason(claim, unreported, already_exited) or _unsampled_reason(unsampled),
         heal_problem,
     )
 
@@ -165,7 +165,7 @@ def _check_samples(
     claim. The agent's report alone is insufficient. A flap too short to be sampled is accepted if another
     interval of the occurrence was sampled.
     """
-    allowed = {"down": ("none",), "paused": ("none", "stopped")}[claim]
+    allowed_states = {"down": ("none",), "paused": ("none", "stopped")}[claim]
     # Use only samples that were taken well within a period in which the model has the node down or paused.
     samples = [
         (sample.t, sample.state)
@@ -175,7 +175,9 @@ def _check_samples(
         == claim
     ]
     suspect = [
-        (t, state) for t, state in samples if state not in allowed or _vanished(index, node, t, state, claim)
+        (t, state)
+        for t, state in samples
+        if state not in allowed_states or _vanished(index, node, t, state, claim)
     ]
     suspect = [(t, state) for t, state in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
     if claim == "paused":
@@ -188,7 +190,7 @@ def _check_samples(
         (
             (t, state)
             for t, state in suspect
-            if not _was_faulted_again(index, node, claim, t, samples, allowed)
+            if not _was_faulted_again(index, node, claim, t, samples, allowed_states)
         ),
         None,
     )
@@ -210,9 +212,9 @@ def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tup
         (state.get("clocks") or {}).get(node)
         for state in index.model_timeline.states(t - LATE_S, t + SAMPLE_DELAY_S)
     ]
-    changed = any(clock != clocks[0] for clock in clocks)
+    clock_changed = any(clock != clocks[0] for clock in clocks)
     return (
-        changed
+        clock_changed
         and next(
             (process_state for sampled_at, process_state in samples if sampled_at > t + TOLERANCE_S),
             "stopped",
@@ -270,10 +272,14 @@ def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> b
         for earlier in index.lifecycle_events
         if earlier.get("node") == event.get("node") and earlier["t"] <= event["t"]
     ]
-    last = next(
+    last_start_or_exit = next(
         (earlier for earlier in reversed(earlier_events) if earlier["event"] in ("started", "exited")), None
     )
-    return last is not None and last["event"] == "exited" and last.get("expected") is False
+    return (
+        last_start_or_exit is not None
+        and last_start_or_exit["event"] == "exited"
+        and last_start_or_exit.get("expected") is False
+    )
 
 
 def _was_already_stopped(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
@@ -307,26 +313,26 @@ def _verify_heal(
     Without later samples, the agent's report is accepted. A node that another fault keeps down or paused is
     checked once that fault ends.
     """
-    due = {node: _free_from(index, node, end) for node in nodes}
-    if not nodes or None in due.values():
+    due_times = {node: _free_from(index, node, end) for node in nodes}
+    if not nodes or None in due_times.values():
         return None, None, "another fault keeps the targets down or paused"
-    times = {
+    resume_times = {
         node: _resumed_at(index, node, claim, end, float(t or end))
         or _restored_early(index, node, claim, start, t)
-        for node, t in due.items()
+        for node, t in due_times.items()
     }
-    missing = [node for node, t in times.items() if t is None]
-    for node, t in times.items():
+    not_resumed = [node for node, t in resume_times.items() if t is None]
+    for node, t in resume_times.items():
         if t is not None and (reason := _heal_contradiction(index, node, claim, start, t)):
             return False, None, f"{node} was reported to run again, but {reason}"
-    if not missing:
+    if not not_resumed:
         # Date the heal by the nodes that no other fault delayed, if there are any.
-        on_time = [t for node, t in times.items() if t is not None and due[node] == end]
-        return True, max(on_time or [t for t in times.values() if t is not None]), ""
+        on_time = [t for node, t in resume_times.items() if t is not None and due_times[node] == end]
+        return True, max(on_time or [t for t in resume_times.values() if t is not None]), ""
     verb = "started again" if claim == "down" else "resumed"
-    problem = f"{names(missing)} {'was' if len(missing) == 1 else 'were'} not {verb}"
+    problem = f"{names(not_resumed)} {'was' if len(not_resumed) == 1 else 'were'} not {verb}"
     # With less than 2 s of observation, the run may have ended before the report.
-    if index.observed_until - max(float(due[node] or end) for node in missing) < 2.0:
+    if index.observed_until - max(float(due_times[node] or end) for node in not_resumed) < 2.0:
         return None, None, problem
     return False, None, problem
 
@@ -347,14 +353,16 @@ def _free_from(index: JournalIndex, node: str, end: float) -> float | None:
     """Return the first time from ``end`` on at which the model has the node running, or None."""
     if index.model_timeline.status(end + TOLERANCE_S, node) == "running":
         return end
-    later = (change for change in index.model_timeline.changes if change.at > end + TOLERANCE_S)
-    return next((change.at for change in later if node not in change.state.get("status", {})), None)
+    later_changes = (change for change in index.model_timeline.changes if change.at > end + TOLERANCE_S)
+    return next((change.at for change in later_changes if node not in change.state.get("status", {})), None)
 
 
 def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float, due: float) -> float | None:
     """Return the time at which the node's processes ran again, from ``due`` on.
 
     An overlapping fault may end with a different event (``started`` or ``resumed``) than this fault.
+
+    ``end`` is the end of this fault, and ``due`` the time from which no fault keeps the node stopped.
     """
     kinds: tuple[str, ...] = ("started",) if claim == "down" and due == end else ("started", "resumed")
     events = [_first_event(index, kind, node, due - TOLERANCE_S, index.last_t) for kind in kinds]
@@ -381,11 +389,11 @@ def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
 
     If the node's container is being replaced, the allowed time counts from the end of the replacement.
     """
-    events = [
+    replacements = [
         event for event in index.replacements if event["node"] == node and event["t"] >= due - TOLERANCE_S
     ]
-    if events and events[0]["t"] <= due + RESTART_S:
-        due = next((event["t"] for event in events if event["done"]), due)
+    if replacements and replacements[0]["t"] <= due + RESTART_S:
+        due = next((event["t"] for event in replacements if event["done"]), due)
     return due + RESTART_S
 
 
@@ -408,7 +416,7 @@ def _verify_momentary(
 ) -> ClaimResult:
     """Verify a restart or start: the agent reported it, and the samples show only new processes."""
     nodes = _nodes(occurrence, interval)
-    times: list[float] = []
+    start_times: list[float] = []
     missing: list[str] = []
     unverified_reasons: list[str] = []
     evidence: list[Evidence] = []
@@ -417,28 +425,32 @@ def _verify_momentary(
         if started is None:
             missing.append(node)
             continue
-        times.append(float(started["t"]))
-        agrees, finding = verify_new_processes(index, node, interval.start, times[-1])
+        start_times.append(float(started["t"]))
+        agrees, finding = verify_new_processes(index, node, interval.start, start_times[-1])
         if agrees is False:
             expected = f"only processes started after '{occurrence.name}' began"
-            evidence.append(Evidence(f"sampled processes of {node}", expected, finding, times[-1], False))
+            evidence.append(
+                Evidence(f"sampled processes of {node}", expected, finding, start_times[-1], False)
+            )
         elif agrees is None:
             unverified_reasons.append(finding)
     if not missing and not evidence and nodes:
         text = f"{names(nodes, 6)} {claim}"
         evidence.append(
-            Evidence("processes", f"are {claim}", text, max(times), None if unverified_reasons else True)
+            Evidence(
+                "processes", f"are {claim}", text, max(start_times), None if unverified_reasons else True
+            )
         )
     reason = unverified_reasons[0] if unverified_reasons else ""
-    overlap = ""
+    overlap_reason = ""
     if missing:
-        overlap = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
-        reason = overlap or (
+        overlap_reason = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
+        reason = overlap_reason or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
     disproved = any(item.agrees is False for item in evidence)
     verified = three_valued(disproved=disproved, unverified=bool(missing or unverified_reasons))
-    last_start = max(times, default=None)
+    last_start = max(start_times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
     return ClaimResult(
         verified,
@@ -448,7 +460,7 @@ def _verify_momentary(
         tuple(evidence),
         reason,
         reason,
-        REMEDY if overlap else "",
+        REMEDY if overlap_reason else "",
     )
 
 

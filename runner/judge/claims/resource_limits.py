@@ -64,12 +64,12 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     end = index.closed if interval.end is None else interval.end
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     evidence: list[Evidence] = []
-    reasons: list[str] = []
+    unverified_reasons: list[str] = []
     results: list[bool | None] = []
     heals: list[tuple[bool | None, str]] = []
-    applied, removed = index.model_timeline.near(interval.start), index.model_timeline.near(end)
-    since = applied.done if applied else interval.start
-    until = removed.at if removed else end + TOLERANCE_S
+    injection, removal = index.model_timeline.near(interval.start), index.model_timeline.near(end)
+    since = injection.done if injection else interval.start
+    until = removal.at if removal else end + TOLERANCE_S
     for node in nodes:
         for kind, limit in _limits(index, node, interval.start, end):
             samples = _samples(index, node, since, until)
@@ -93,14 +93,16 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
                 Evidence(f"{LABELS[kind]} of {node}", _describe_limit(kind, limit), finding, at, agrees)
             )
             if agrees is None:
-                reasons.append(f"{node}: {reason}")
+                unverified_reasons.append(f"{node}: {reason}")
             if not occurrence.permanent:
                 heals.append(_verify_heal(index, node, kind, limit, end, evidence))
-    effective = three_valued(disproved=False in results, unverified=bool(reasons) or not results)
+    effective = three_valued(disproved=False in results, unverified=bool(unverified_reasons) or not results)
     healed, heal_problem = all_healed(heals)
     reason = ""
     if effective is None:
-        reason = reasons[0] if reasons else "the targets' resource usage was not measured"
+        reason = (
+            unverified_reasons[0] if unverified_reasons else "the targets' resource usage was not measured"
+        )
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(index, interval, end, measured)
 
@@ -180,13 +182,17 @@ def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
     if problem := _unlimited(samples, "memory_limit"):
         return False, problem, ""
     peak = max(int(sample.get("memory") or 0) for sample in samples)
-    limits = [int(sample["memory_limit"]) for sample in samples if sample.get("memory_limit") is not None]
+    reported_limits = [
+        int(sample["memory_limit"]) for sample in samples if sample.get("memory_limit") is not None
+    ]
     failures = max(int(sample.get("memory_failures") or 0) for sample in samples)
-    finding = f"used {format_bytes(peak)}" + (f" of {format_bytes(limits[-1])}" if limits else "")
+    finding = f"used {format_bytes(peak)}" + (
+        f" of {format_bytes(reported_limits[-1])}" if reported_limits else ""
+    )
     finding += f", and hit the memory limit {failures} times" if failures else ""
-    if peak > limit * MEMORY_SLACK or any(reported > limit * MEMORY_SLACK for reported in limits):
+    if peak > limit * MEMORY_SLACK or any(reported > limit * MEMORY_SLACK for reported in reported_limits):
         return False, finding, ""
-    if limits or failures:
+    if reported_limits or failures:
         return True, finding, ""
     return None, finding, f"the node never reached the memory limit; peak usage was {format_bytes(peak)}"
 
@@ -268,17 +274,17 @@ def _verify_heal(
     index: JournalIndex, node: str, kind: str, limit: Any, end: float, evidence: list[Evidence]
 ) -> tuple[bool | None, str]:
     """Check that a limit was removed as far as the model requires. Return (result, problem)."""
-    remaining = _limit(index, end + TOLERANCE_S, node, kind)
-    if remaining == limit:
+    remaining_limit = _limit(index, end + TOLERANCE_S, node, kind)
+    if remaining_limit == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
-    change = index.model_timeline.near(end)
-    samples = _samples(index, node, change.done if change else end, float("inf"))
+    removal = index.model_timeline.near(end)
+    samples = _samples(index, node, removal.done if removal else end, float("inf"))
     if not samples:
         return None, f"the resource usage of {node} was not measured after the heal"
     if kind == "disk_bytes_s":
         # Require a smaller speedup while another fault still throttles the disk.
         agrees, finding = _disk_rate_restored(
-            samples, limit, limit * (MIN_SPEEDUP if remaining is None else SLACK)
+            samples, limit, limit * (MIN_SPEEDUP if remaining_limit is None else SLACK)
         )
     else:
         agrees, finding = _HEAL_CHECKS[kind](samples, limit)
@@ -397,19 +403,19 @@ class UsageMeasurement(Measurement):
     def _schedule_during(self, occurrence: str, phase: Phase) -> None:
         """Schedule samples at both ends of a phase, with a disk speed test wherever one fits."""
         limits = self._limits_by_occurrence[occurrence]
-        first = phase.now_s + SETTLE_S
-        last = (
+        first_sample_s = phase.now_s + SETTLE_S
+        last_sample_s = (
             phase.now_s + OPEN_PHASE_SAMPLE_S if phase.until_s is None else phase.until_s - USE_BEFORE_END_S
         )
         limits_disk_rate = any(node_limits.disk_bytes_s for node_limits in limits.values())
-        tests_disk_speed = limits_disk_rate and last - first >= SPEED_S
+        tests_disk_speed = limits_disk_rate and last_sample_s - first_sample_s >= SPEED_S
         if limits_disk_rate and not tests_disk_speed:
             self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
-        self._run.at(first, partial(self._sample, limits, test_speed=tests_disk_speed))
-        if tests_disk_speed and last - first >= 2 * SPEED_S:
-            self._run.at(last - SPEED_S, partial(self._sample, limits))
-        if last >= first:
-            self._run.at(last, partial(self._sample, limits, test_speed=False))
+        self._run.at(first_sample_s, partial(self._sample, limits, test_speed=tests_disk_speed))
+        if tests_disk_speed and last_sample_s - first_sample_s >= 2 * SPEED_S:
+            self._run.at(last_sample_s - SPEED_S, partial(self._sample, limits))
+        if last_sample_s >= first_sample_s:
+            self._run.at(last_sample_s, partial(self._sample, limits, test_speed=False))
 
     def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", test_speed: bool = True) -> None:
         """Sample the usage of the nodes in ``limits`` and, if ``test_speed``, their disk throughput.
@@ -417,12 +423,12 @@ class UsageMeasurement(Measurement):
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
         self._limits_by_occurrence.pop(ended, None)
-        speeds = {
+        disk_limits = {
             node: node_limits.disk_bytes_s
             for node, node_limits in limits.items()
             if test_speed and node_limits.disk_bytes_s
         }
-        self._run.ask("usage", self._record, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
+        self._run.ask("usage", self._record, nodes=list(limits), speeds=disk_limits, within_s=USAGE_WITHIN_S)
 
     def _record(self, reply: Mapping[str, Any]) -> None:
         """Journal the usage samples, with their times converted to the run clock."""

@@ -50,14 +50,17 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
         for node, events in by_node.items()
         for event in events
     )
-    gaps = [f"disk of {node}: {absent}" for node, events in by_node.items() if not events]
-    gaps += [f"{item.what}: {item.seen}" for item in evidence if item.agrees is None]
+    unverified_reasons = [f"disk of {node}: {absent}" for node, events in by_node.items() if not events]
+    unverified_reasons += [f"{item.what}: {item.seen}" for item in evidence if item.agrees is None]
     disproved = any(item.agrees is False for item in evidence)
-    effective = three_valued(disproved=disproved, unverified=bool(gaps))
-    return ClaimResult(effective, None, evidence=evidence, why=gaps[0] if gaps else "")
+    effective = three_valued(disproved=disproved, unverified=bool(unverified_reasons))
+    return ClaimResult(
+        effective, None, evidence=evidence, why=unverified_reasons[0] if unverified_reasons else ""
+    )
 
 
 def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
+    """Return the times of the node's lifecycle events of one kind, such as ``started``."""
     return [
         float(event["t"])
         for event in index.lifecycle_events
@@ -67,10 +70,10 @@ def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
 
 def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
     """Return the node's last start before the middle of a fault's interval, and its first start after it."""
-    starts = _times(index, "started", node)
-    middle = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
-    before = max((t for t in starts if t < middle), default=-inf)
-    return before, min((t for t in starts if t >= middle), default=inf)
+    start_times = _times(index, "started", node)
+    fault_midpoint = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
+    previous_start = max((t for t in start_times if t < fault_midpoint), default=-inf)
+    return previous_start, min((t for t in start_times if t >= fault_midpoint), default=inf)
 
 
 def _prove_operation(
@@ -92,22 +95,27 @@ def _while_armed(
     The events of this ``kind`` are the calls that the rule affected in the interval. The removal is None if
     none was reported.
     """
-    start = change.done if (change := index.model_timeline.near(interval.start)) else interval.start
-    removal = next(iter(_events(index, f"{kind}_end", node, start, inf)), None)
-    since = change.at if change else start
-    return _events(index, kind, node, since, removal["t"] if removal else inf), removal
+    armed_at = change.done if (change := index.model_timeline.near(interval.start)) else interval.start
+    removal = next(iter(_events(index, f"{kind}_end", node, armed_at, inf)), None)
+    arming_began_at = change.at if change else armed_at
+    return _events(index, kind, node, arming_began_at, removal["t"] if removal else inf), removal
 
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify a system call fault: it affected a call on every target, and its rule was removed."""
-    armed = {node: _while_armed(index, kind, node, interval) for node in _targets(occurrence, interval)}
+    events_by_node = {
+        node: _while_armed(index, kind, node, interval) for node in _targets(occurrence, interval)
+    }
     miss_reason = next(
-        (removal["why"] for hits, removal in armed.values() if removal and not hits), "no call was reported"
+        (removal["why"] for hits, removal in events_by_node.values() if removal and not hits),
+        "no call was reported",
     )
     absent = f"the fault was not triggered ({miss_reason}); check the pattern and 'nth', or lengthen the step"
-    result = _result({node: hits for node, (hits, _) in armed.items()}, "the fault is triggered", absent)
-    removed = [float(removal["t"]) for _, removal in armed.values() if removal]
-    result = replace(result, healed=True if len(removed) == len(armed) else None)
+    result = _result(
+        {node: hits for node, (hits, _) in events_by_node.items()}, "the fault is triggered", absent
+    )
+    removal_times = [float(removal["t"]) for _, removal in events_by_node.values() if removal]
+    result = replace(result, healed=True if len(removal_times) == len(events_by_node) else None)
     return as_commanded(index, interval, index.closed if interval.end is None else interval.end, result)
 
 
@@ -126,21 +134,23 @@ def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval
     result = _prove_rule("crash_point", index, occurrence, interval)
     if "crash_pause" in occurrence.claims:
         return result
-    for node, crashed, restarted in _crashes(index, occurrence, interval):
-        if result.effective and not any(crashed <= t <= restarted for t in _times(index, "exited", node)):
+    for node, crashed_at, restarted_at in _crashes(index, occurrence, interval):
+        if result.effective and not any(
+            crashed_at <= t <= restarted_at for t in _times(index, "exited", node)
+        ):
             result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
-        if restarted == inf:
+        if restarted_at == inf:
             result = replace(result, healed=None, why_left=f"{node} was not restarted after its crash")
         elif result.healed_at is not None:
-            result = replace(result, healed_at=max(result.healed_at, restarted))
+            result = replace(result, healed_at=max(result.healed_at, restarted_at))
     return result
 
 
 def _prove_crash_power_loss(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that every crash was followed by a power loss."""
     events = {
-        node: _events(index, "power_loss", node, crashed, restarted)
-        for node, crashed, restarted in _crashes(index, occurrence, interval)
+        node: _events(index, "power_loss", node, crashed_at, restarted_at)
+        for node, crashed_at, restarted_at in _crashes(index, occurrence, interval)
     }
     return replace(_result(events, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
 
@@ -155,13 +165,13 @@ def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: In
         return _prove_rule("crash_point", index, occurrence, interval)
     # Disproved is worse than unverified, which is worse than confirmed.
     worst = min(results, key=lambda result: (False, None, True).index(result.effective))
-    healed, why_left = all_healed([(result.healed, result.why_left) for result in results])
+    healed, heal_problem = all_healed([(result.healed, result.why_left) for result in results])
     return replace(
         worst,
         evidence=tuple(item for result in results for item in result.evidence),
         healed=healed,
         healed_at=max(result.healed_at or -inf for result in results) if healed else None,
-        why_left=why_left,
+        why_left=heal_problem,
     )
 
 

@@ -63,11 +63,11 @@ class StreamMeasurement(Measurement):
 
         Paths through NAT exist with or without the cut, so a cut that was too short is sampled afterwards.
         """
-        active = set()
+        active_keys = set()
         for occurrence in () if phase.healed else phase.present:
             if state := phase.state_of(occurrence).get(self.of):
                 key = occurrence.name, repr(state)
-                active.add(key)
+                active_keys.add(key)
                 cut = self._cuts.get(key) or self._register(occurrence.name, state, phase)
                 self._cuts[key] = cut
                 # The phase must fit the wait for packets in flight (``drained_s``) and two samples.
@@ -76,7 +76,7 @@ class StreamMeasurement(Measurement):
                     for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
                         self._plan(cut, phase, end_s)
         for key, cut in self._cuts.items():
-            has_just_ended = key not in active and not cut.has_late_samples
+            has_just_ended = key not in active_keys and not cut.has_late_samples
             # The end of a run drops the samples that were scheduled before it.
             if cut.needs_nat_check and (phase.healed or has_just_ended):
                 cut.has_late_samples = True
@@ -178,8 +178,12 @@ def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:
 
     A long phase gets an early series as well, because clients of a live network wait for the NAT check.
     """
-    early = phase.now_s + OPEN_PHASE_SAMPLE_S
+    early_end_s = phase.now_s + OPEN_PHASE_SAMPLE_S
     if phase.next_s is None:
-        return [early]
-    last = phase.next_s - BEFORE_END_S
-    return [early, last] if needs_nat_check and phase.length_s > 2 * OPEN_PHASE_SAMPLE_S else [last]
+        return [early_end_s]
+    final_end_s = phase.next_s - BEFORE_END_S
+    return (
+        [early_end_s, final_end_s]
+        if needs_nat_check and phase.length_s > 2 * OPEN_PHASE_SAMPLE_S
+        else [final_end_s]
+    )

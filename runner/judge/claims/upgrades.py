@@ -33,54 +33,57 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
     versions = {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
     down = [node for node in nodes if _is_down(index, node, start, end)]
-    starts = {
+    running_since = {
         node: _running_version_since(index, node, versions[node], start, end)
         for node in nodes
         if node in versions and node not in down
     }
     # Per node, why its start does not count: a wipe or another upgrade came first. Empty otherwise.
-    overlaps = {
-        node: overtaken_upgrade(index, node, versions[node], (start, end), t) for node, t in starts.items()
+    overlap_reasons = {
+        node: overtaken_upgrade(index, node, versions[node], (start, end), t)
+        for node, t in running_since.items()
     }
-    upgraded = {node: t for node, t in starts.items() if t is not None and not overlaps[node]}
-    refutations = [
+    upgraded = {node: t for node, t in running_since.items() if t is not None and not overlap_reasons[node]}
+    counterexamples = [
         item
         for node, t in upgraded.items()
         for item in _wrong_starts(index, occurrence, node, versions[node], (t, end))
     ]
     # A node that another fault keeps down is exempt, provided that some other node was upgraded.
     unreported = [node for node in nodes if node not in upgraded and not (upgraded and node in down)]
-    checks = {node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start}
-    refutations += [
+    process_checks = {
+        node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start
+    }
+    counterexamples += [
         _stale_process(node, upgraded[node], occurrence, reason)
-        for node, (agrees, reason) in checks.items()
+        for node, (agrees, reason) in process_checks.items()
         if agrees is False
     ]
-    refutations += [
+    counterexamples += [
         item
         for node, t in upgraded.items()
         for item in _unreported_processes(index, occurrence, node, (max(t, start), end))
     ]
-    gaps = [reason for agrees, reason in checks.values() if agrees is None]
-    evidence = list(refutations)
-    if upgraded and not refutations:
+    unverified_reasons = [reason for agrees, reason in process_checks.values() if agrees is None]
+    evidence = list(counterexamples)
+    if upgraded and not counterexamples:
         expected = ", ".join(sorted(set(versions.values())))
         text = f"{names(list(upgraded), 6)}: started as {expected}"
         evidence.append(Evidence("programs", expected, text, max(upgraded.values()), True))
         evidence += _self_reported_versions(index, versions, upgraded, start, end)
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
     disproved = any(item.agrees is False for item in evidence)
-    overlap = next(filter(None, overlaps.values()), "")
-    first_gap = gaps[0] if gaps else ""
+    overlap_reason = next(filter(None, overlap_reasons.values()), "")
+    unverified_reason = unverified_reasons[0] if unverified_reasons else ""
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(unreported or gaps) or not nodes),
+        three_valued(disproved=disproved, unverified=bool(unreported or unverified_reasons) or not nodes),
         healed,
         max(upgraded.values(), default=None),
         healed_at,
         tuple(evidence),
-        overlap or _unreported_reason(unreported, versions) or first_gap,
+        overlap_reason or _unreported_reason(unreported, versions) or unverified_reason,
         heal_problem,
-        REMEDY if overlap else "",
+        REMEDY if overlap_reason else "",
     )
 
 
@@ -160,9 +163,9 @@ def _wrong_starts(
     for event in _starts(index, node, since + 1e-3, end - TOLERANCE_S):
         if event.get("version") != version:
             t = float(event["t"])
-            other = event.get("version") or "its original version"
+            started_version = event.get("version") or "its original version"
             text = (
-                f"{node} was started as {other} at {t - index.start:.2f} s while "
+                f"{node} was started as {started_version} at {t - index.start:.2f} s while "
                 f"'{occurrence.name}' was active"
             )
             yield Evidence(f"program of {node}", version, text, t, False)
@@ -180,20 +183,20 @@ def _self_reported_versions(
     }
     agreeing: list[str] = []
     reported: set[str] = set()
-    for node, since in upgraded.items():
+    for node, upgraded_at in upgraded.items():
         reports = index.reports.get(node, ())
-        before = [version for t, version in reports if t < start]
-        after = [(t, version) for t, version in reports if since < t <= end]
-        if not after:
+        earlier_versions = [version for t, version in reports if t < start]
+        later_reports = [(t, version) for t, version in reports if upgraded_at < t <= end]
+        if not later_reports:
             continue
-        t, current = after[-1]
-        unchanged = bool(before) and before[-1] == current and since > start
-        if current != versions[node] and (current in known_versions or unchanged):
-            text = f"{node} {'still reports' if unchanged else 'reports'} version {current}"
+        t, last_version = later_reports[-1]
+        unchanged = bool(earlier_versions) and earlier_versions[-1] == last_version and upgraded_at > start
+        if last_version != versions[node] and (last_version in known_versions or unchanged):
+            text = f"{node} {'still reports' if unchanged else 'reports'} version {last_version}"
             yield Evidence(f"version that {node} reports", versions[node], text, t, False)
         else:
             agreeing.append(node)
-            reported.add(current)
+            reported.add(last_version)
     if agreeing:
         expected = ", ".join(sorted({versions[node] for node in agreeing}))
         yield Evidence(
@@ -209,25 +212,25 @@ def _verify_rollback(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that the nodes run the version due after the fault. Return (result, time, problem)."""
-    state = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
-    times: dict[str, float | None] = {}
+    versions_after = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
+    rollback_times: dict[str, float | None] = {}
     for node in nodes:
         # Unless another upgrade is still active, the node must return to the version of its first start.
-        first = next(_starts(index, node, float("-inf"), float("inf")), None)
-        expected = state.get(node, first.get("version") if first else None)
+        first_start = next(_starts(index, node, float("-inf"), float("inf")), None)
+        expected = versions_after.get(node, first_start.get("version") if first_start else None)
         if expected == versions.get(node):
-            times[node] = end
+            rollback_times[node] = end
         elif index.model_timeline.status(end + TOLERANCE_S, node) == "down" and not _comes_back(
             index, node, end
         ):
             return None, None, "another fault keeps the targets down"
         else:
             events = _starts(index, node, end - TOLERANCE_S, index.last_t)
-            times[node] = next(
+            rollback_times[node] = next(
                 (float(event["t"]) for event in events if event.get("version") == expected), None
             )
-    missing = [node for node, t in times.items() if t is None]
-    for node, t in times.items():
+    unreported = [node for node, t in rollback_times.items() if t is None]
+    for node, t in rollback_times.items():
         if t is not None and t != end:
             agrees, finding = verify_new_processes(index, node, end, t)
             # A surviving pre-fault process means that the node never changed version.
@@ -235,9 +238,9 @@ def _verify_rollback(
             unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
             if agrees is False and not unchanged:
                 return False, None, f"{node} was reported as rolled back, but {finding}"
-    if not missing:
-        return True, max((t for t in times.values() if t is not None), default=end), ""
-    problem = f"the agent did not report the rollback of {names(missing)}"
+    if not unreported:
+        return True, max((t for t in rollback_times.values() if t is not None), default=end), ""
+    problem = f"the agent did not report the rollback of {names(unreported)}"
     # A missing report disproves the rollback only if the run went on for long enough.
     return (None if index.observed_until - end < GRACE_S else False), None, problem
 

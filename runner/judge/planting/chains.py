@@ -86,12 +86,14 @@ def _with_audit(
         if event["event"] == "audit" and event["t"] >= at:
             audits = dict(event["nodes"])
             for node in audits.keys() & nodes:
-                old = audits[node]
-                new = change(event["fact"], old["points"], "audit")
+                audit = audits[node]
+                blocks = change(event["fact"], audit["points"], "audit")
                 # Adjust the number of requested blocks, so that dropped ones do not look like missing
                 # responses.
-                requested = old.get("asked", 0) - len(old["points"]) + len(new)
-                audits[node] = old if new == old["points"] else {**old, "points": new, "asked": requested}
+                requested = audit.get("asked", 0) - len(audit["points"]) + len(blocks)
+                audits[node] = (
+                    audit if blocks == audit["points"] else {**audit, "points": blocks, "asked": requested}
+                )
             if audits != event["nodes"]:
                 result[i] = {**event, "nodes": audits}
     return result
@@ -147,26 +149,30 @@ def stop(
     The samples, the final audit and the workloads are all changed. ``counters`` names further numeric facts
     that rise with the chain.
     """
-    groups: dict[tuple[bool, ...], list[str]] = {}
+    nodes_by_layers: dict[tuple[bool, ...], list[str]] = {}
     for node in nodes:
-        groups.setdefault(tuple(node in layer for layer in layers), []).append(node)
-    changed, ceilings = events, dict[str, Ceiling]()
-    for members in groups.values():
+        nodes_by_layers.setdefault(tuple(node in layer for layer in layers), []).append(node)
+    planted_events, ceilings = events, dict[str, Ceiling]()
+    for members in nodes_by_layers.values():
         ceiling = Ceiling(_tips(events, members, at, counters))
         ceilings |= dict.fromkeys(members, ceiling)
-        changed = _with_audit(changed, members, at, ceiling.blocks)
-    changed = samples.rewrite(
-        changed, nodes, lambda t, node: ceilings[node.name].apply(t, node) if t >= at else ({}, node.entry)
+        planted_events = _with_audit(planted_events, members, at, ceiling.blocks)
+    planted_events = samples.rewrite(
+        planted_events,
+        nodes,
+        lambda t, node: ceilings[node.name].apply(t, node) if t >= at else ({}, node.entry),
     )
-    changed = workloads.stall(changed, nodes, at)
-    began = samples.first_change(events, changed)
+    planted_events = workloads.stall(planted_events, nodes, at)
+    began = samples.first_change(events, planted_events)
     if began is None:
         return (
             NO_EFFECT
             if any(ceiling.limits for ceiling in ceilings.values()) or workloads.declared(events)
             else UNOBSERVED
         )
-    return Planted(changed, began, frozenset().union(*(ceiling.changed for ceiling in ceilings.values())))
+    return Planted(
+        planted_events, began, frozenset().union(*(ceiling.changed for ceiling in ceilings.values()))
+    )
 
 
 class Rollback:
@@ -225,49 +231,51 @@ def roll_back(
 ) -> Planted | NotPlanted:
     """Take a node back to an earlier block. It stays there, or catches up by its next poll."""
     rollback = Rollback(at, counters, is_permanent=is_permanent)
-    changed = samples.rewrite(events, [node], rollback.apply)
+    planted_events = samples.rewrite(events, [node], rollback.apply)
     if rollback.began is None:
         return NO_EFFECT if rollback.is_observed else UNOBSERVED
     if is_permanent:
-        changed = workloads.stall(_with_audit(changed, [node], at, rollback.ceiling.blocks), [node], at)
-    return Planted(changed, rollback.began, frozenset(rollback.ceiling.changed))
+        planted_events = workloads.stall(
+            _with_audit(planted_events, [node], at, rollback.ceiling.blocks), [node], at
+        )
+    return Planted(planted_events, rollback.began, frozenset(rollback.ceiling.changed))
 
 
 def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
     """Plant a fork: give a different hash to each block that a node reports above its tips at ``at``."""
-    tips = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
-    forked: set[str] = set()
+    tip_heights = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
+    forked_facts: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
         """Return the blocks with other hashes above the fact's tip; the same list if none changes."""
-        if fact not in tips:
+        if fact not in tip_heights:
             return old
         new = [
             [height, _other_hash(node, digest)]
-            if height > tips[fact] and digest != EMPTY
+            if height > tip_heights[fact] and digest != EMPTY
             else [height, digest]
             for height, digest in old
         ]
         if all(old_block[1] == new_block[1] for old_block, new_block in zip(old, new, strict=True)):
             return old
-        forked.add(fact)
+        forked_facts.add(fact)
         return new
 
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the node's forked tips in one sample, and its entry with the forked blocks."""
         if t < at:
             return {}, state.entry
-        current_tips = {fact: value for fact in tips if is_point(value := state.facts.get(fact))}
+        current_tips = {fact: value for fact in tip_heights if is_point(value := state.facts.get(fact))}
         forked_tips = {
             fact: new for fact, old in current_tips.items() if (new := fork_blocks(fact, [old])[0]) is not old
         }
         return forked_tips, _with_blocks(state.entry, fork_blocks)
 
-    changed = _with_audit(samples.rewrite(events, [node], edit), [node], at, fork_blocks)
-    began = samples.first_change(events, changed)
+    planted_events = _with_audit(samples.rewrite(events, [node], edit), [node], at, fork_blocks)
+    began = samples.first_change(events, planted_events)
     if began is None:
-        return NO_EFFECT if tips else UNOBSERVED
-    return Planted(changed, began, frozenset(forked))
+        return NO_EFFECT if tip_heights else UNOBSERVED
+    return Planted(planted_events, began, frozenset(forked_facts))
 
 
 def _other_hash(node: str, digest: Any) -> str:

@@ -75,7 +75,7 @@ def _without_edges(
     """Remove a node's edges. Also return its recorded overlay neighbours by sample time."""
     result = list(events)
     neighbours: dict[float, set[str]] = {}
-    recorded: dict[str, Any] = {}
+    recorded_graphs: dict[str, Any] = {}
     peers: set[str] = set()
     was_cut = False
     for index, event in enumerate(events):
@@ -84,19 +84,25 @@ def _without_edges(
         # A sample lists only the graphs that changed. None means that the graphs were not observed.
         graph = event.get("graph", {})
         if graph is None:
-            recorded = {}
+            recorded_graphs = {}
         else:
-            recorded = recorded | {kind: edges for kind, edges in graph.items() if edges is not None}
+            recorded_graphs = recorded_graphs | {
+                kind: edges for kind, edges in graph.items() if edges is not None
+            }
         is_cut = start <= event["t"] < end
         # Rewrite the graphs when the disconnection begins or ends, and whenever they change during it.
-        if recorded and (is_cut != was_cut or (is_cut and graph)):
-            remaining = {
+        if recorded_graphs and (is_cut != was_cut or (is_cut and graph)):
+            planted_graphs = {
                 kind: [edge for edge in edges if not is_cut or node not in edge]
-                for kind, edges in recorded.items()
+                for kind, edges in recorded_graphs.items()
             }
-            peers = {end_node for edge in recorded.get("overlay", ()) if node in edge for end_node in edge}
-            if was_cut or any(len(remaining[kind]) != len(recorded[kind]) for kind in remaining):
-                result[index] = {**event, "graph": remaining}
+            peers = {
+                end_node for edge in recorded_graphs.get("overlay", ()) if node in edge for end_node in edge
+            }
+            if was_cut or any(
+                len(planted_graphs[kind]) != len(recorded_graphs[kind]) for kind in planted_graphs
+            ):
+                result[index] = {**event, "graph": planted_graphs}
                 was_cut = is_cut
         if is_cut:
             neighbours[event["t"]] = peers

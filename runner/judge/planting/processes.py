@@ -36,28 +36,36 @@ def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Plante
     A lasting crash keeps the node down until a fault starts it. Otherwise a wrapper restarts the program
     before the next sample.
     """
-    began = _next_running(events, node, at)
-    if began is None:
+    crashed_at = _next_running(events, node, at)
+    if crashed_at is None:
         return NO_EFFECT
-    exit_fields: dict[str, Any] = {"t": began, "node": node, "pid": None, "code": 2}
+    exit_fields: dict[str, Any] = {"t": crashed_at, "node": node, "pid": None, "code": 2}
     if not is_permanent:
         event = {**exit_fields, "event": "crashed", "program": "node", "certain": True}
-        return Planted(_inserted(events, event), began)
-    starts = (
-        later["t"] for later in events if _is_start(later) and later["node"] == node and later["t"] > began
+        return Planted(_inserted(events, event), crashed_at)
+    later_starts = (
+        later["t"]
+        for later in events
+        if _is_start(later) and later["node"] == node and later["t"] > crashed_at
     )
-    restarted_at = next(starts, inf)
+    restarted_at = next(later_starts, inf)
     changed = _unresponsive(
-        connections.disconnect(events, node, began, restarted_at), node, began, restarted_at, "refused"
+        connections.disconnect(events, node, crashed_at, restarted_at),
+        node,
+        crashed_at,
+        restarted_at,
+        "refused",
     )
     kept = [
         event
-        for event in _without_process(changed, node, began, restarted_at)
+        for event in _without_process(changed, node, crashed_at, restarted_at)
         if not (
-            event["event"] in _NEED_A_PROCESS and event["node"] == node and began <= event["t"] < restarted_at
+            event["event"] in _NEED_A_PROCESS
+            and event["node"] == node
+            and crashed_at <= event["t"] < restarted_at
         )
     ]
-    return Planted(_inserted(kept, {**exit_fields, "event": "exited", "expected": False}), began)
+    return Planted(_inserted(kept, {**exit_fields, "event": "exited", "expected": False}), crashed_at)
 
 
 def _is_start(event: Event) -> bool:

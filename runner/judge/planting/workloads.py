@@ -65,23 +65,23 @@ def _fail_requests(
         workload = loads[event["load"]]
         outcomes = dict(event["nodes"])
         for node in outcomes.keys() & nodes:
-            old = outcomes[node]
-            acked = dict(zip(_numbers(old.get("acked")), old.get("ms") or (), strict=True))
-            lost = {
+            recorded = outcomes[node]
+            latencies_ms = dict(zip(_numbers(recorded.get("acked")), recorded.get("ms") or (), strict=True))
+            failing = {
                 number
-                for number, ms in acked.items()
+                for number, ms in latencies_ms.items()
                 if start <= _due(workload, node, number) + ms / 1000 < end
             }
-            if lost:
+            if failing:
                 stream = str(workload["streams"][node][0])
-                failed[event["load"]].setdefault(stream, set()).update(lost)
-                key = "refused" if error == "refused" else "unknown"
-                errors = old.get(key) or {}
+                failed[event["load"]].setdefault(stream, set()).update(failing)
+                outcome_key = "refused" if error == "refused" else "unknown"
+                errors = recorded.get(outcome_key) or {}
                 outcomes[node] = {
-                    **old,
-                    "acked": _text(acked.keys() - lost),
-                    "ms": [ms for number, ms in acked.items() if number not in lost],
-                    key: {**errors, error: _text([*lost, *_numbers(errors.get(error))])},
+                    **recorded,
+                    "acked": _text(latencies_ms.keys() - failing),
+                    "ms": [ms for number, ms in latencies_ms.items() if number not in failing],
+                    outcome_key: {**errors, error: _text([*failing, *_numbers(errors.get(error))])},
                 }
                 result[index] = {**event, "nodes": outcomes}
     for index, event in enumerate(result):
@@ -199,7 +199,7 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
     write = _first_write(events, workload, [event for _, event in reports], at)
     if write is None:
         return NO_EFFECT
-    sent, stream, number = write
+    sent_at, stream, number = write
     result = list(events)
     for index, event in reports:
         result[index] = _without(event, ("of", "twice", "wrong"), {stream: {number}})
@@ -209,17 +209,17 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
         missing = result[index].get("missing") or {}
         missing = {**missing, stream: _text([number, *_numbers(missing.get(stream))])}
         result[index] = {**result[index], "missing": missing}
-    return Planted(result, sent)
+    return Planted(result, sent_at)
 
 
 def _first_write(
     events: Events, workload: Event, reports: Events, at: float
 ) -> tuple[float, str, int] | None:
     """Return the time, stream and number of the first acknowledged write from ``at`` on that was found."""
-    ranges: dict[str, list[tuple[int, int]]] = {}
+    found_ranges: dict[str, list[tuple[int, int]]] = {}
     for event in reports:
         for stream, text in (event.get("of") or {}).items():
-            ranges.setdefault(stream, []).extend(parse_ranges(text))
+            found_ranges.setdefault(stream, []).extend(parse_ranges(text))
     for event in events:
         if event["event"] == "load" and event["load"] == workload["load"] and event["t"] >= at:
             writes = [
@@ -228,7 +228,7 @@ def _first_write(
                 for stream in [str(workload["streams"][node][0])]
                 for number in _numbers(outcomes.get("acked"))
                 if (due := _due(workload, node, number)) >= at
-                and any(first <= number <= last for first, last in ranges.get(stream, ()))
+                and any(first <= number <= last for first, last in found_ranges.get(stream, ()))
             ]
             if writes:
                 return min(writes)

@@ -26,9 +26,9 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
     """
     participants = participants_of(header)
     quorum = float(header.get("quorum") or 2 / 3)
-    joins = line.joins()
-    times = line.membership.times
-    intervals: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
+    join_times = line.joins()
+    membership_changes = line.membership.times
+    intervals: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in join_times.items()}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         previous_state = line.changes[index - 1].state if index else {}
@@ -36,10 +36,12 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         # Split the state's period at each membership change. ``possible.lowest`` is empty until the first
         # one.
-        for start, stop in pairwise([change.at, *(t for t in times if change.at < t < end), end]):
+        for start, stop in pairwise(
+            [change.at, *(t for t in membership_changes if change.at < t < end), end]
+        ):
             possible = line.membership.at(start)
             if _stopped(change) or change.state.get("cuts") or possible.lowest:
-                started = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
+                started = [node for node in participants.nodes if join_times.get(node, -inf) <= change.at]
                 for node in _without_quorum(change, participants, started, possible, quorum):
                     intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
     return {node: sorted(spans) for node, spans in intervals.items()}
@@ -51,15 +53,17 @@ def slow_starts(
     """Yield each node's times from a start to its readiness, where that was within its start-up grace.
 
     Only starts that took longer than the default grace are yielded. A start after a crash is not excused.
+
+    ``life`` holds the nodes' lifecycle events.
     """
     limits = grace_limits(header)
     crashed: set[str] = set()
     for event in life:
         node, t = event["node"], float(event["t"])
         if event["event"] == "started" and node in limits and node not in crashed:
-            ready = min((at for at in ready_times.get(node, ()) if at >= t), default=inf)
-            if STARTUP_GRACE_S < ready - t <= limits[node]:
-                yield node, (t, ready)
+            ready_at = min((at for at in ready_times.get(node, ()) if at >= t), default=inf)
+            if STARTUP_GRACE_S < ready_at - t <= limits[node]:
+                yield node, (t, ready_at)
         elif event["event"] == "exited" and not event.get("expected"):
             crashed.add(node)
         elif event["event"] == "down":
@@ -86,6 +90,8 @@ def _without_quorum(
     reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
     stopped = _stopped(change) | possible.away
     running = (node for node in started if node not in stopped)
-    linked = Voting(participants.with_stakes(possible.lowest), running, reach, lenient=True).reachable_stake()
-    total = participants.with_stakes(possible.highest).stake([*started, *possible.highest])
-    return {node for node in started if linked.get(node, 0.0) <= quorum * total * (1 + 1e-9)}
+    reachable_stakes = Voting(
+        participants.with_stakes(possible.lowest), running, reach, lenient=True
+    ).reachable_stake()
+    total_stake = participants.with_stakes(possible.highest).stake([*started, *possible.highest])
+    return {node for node in started if reachable_stakes.get(node, 0.0) <= quorum * total_stake * (1 + 1e-9)}

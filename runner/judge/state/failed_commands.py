@@ -35,6 +35,8 @@ def failed_commands(
     Each may explain liveness failures from the time at which its node should have run again: for the rest of
     the run or, if the command was only slow, until the node has started and had its grace. It explains
     nothing if the node also crashed by itself from then on.
+
+    ``life`` holds the nodes' lifecycle events, and ``line`` the commanded network states.
     """
     for event in problems:
         if not (command := event.get("command")) or "node" not in event:
@@ -46,10 +48,10 @@ def failed_commands(
             for life_event in life
             if life_event.get("node") == node
         ]
-        stopped = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
+        stopped_at = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
         if command == "start":  # a restart has no ``down`` event
-            stopped = max([stopped, *(at for kind, at in node_events if kind == "exited" and at <= t)])
-        since = _due(line, node, t if stopped == -inf else stopped)
+            stopped_at = max([stopped_at, *(at for kind, at in node_events if kind == "exited" and at <= t)])
+        since = _due(line, node, t if stopped_at == -inf else stopped_at)
         # The stop may still take effect late, which must not count as a crash.
         if command == "stop":
             processes.doubt_next_kill(node, since)

@@ -94,8 +94,8 @@ def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str,
         if edges is None:
             return None
         edge_counts = Counter(chain.from_iterable(edges))
-        if others := edge_counts.keys() - nodes:
-            edge_counts = Counter(chain.from_iterable(filter(others.isdisjoint, edges)))
+        if outside_nodes := edge_counts.keys() - nodes:
+            edge_counts = Counter(chain.from_iterable(filter(outside_nodes.isdisjoint, edges)))
         return {node: edge_counts[node] for node in nodes}
     # Reachability: groups of nodes (blocks), and the pairs of block numbers that are cut.
     if snapshot.reach is None:

@@ -50,11 +50,11 @@ class HealthyQuorums:
                 and occurrence.start <= t
                 and occurrence.name not in membership.occurrences
             ):
-                finished = self._timeline.activities.get(occurrence.name)
+                activity_result = self._timeline.activities.get(occurrence.name)
                 end = (
                     inf
-                    if finished is None or occurrence.end is None
-                    else max(float(finished["t"]), occurrence.end)
+                    if activity_result is None or occurrence.end is None
+                    else max(float(activity_result["t"]), occurrence.end)
                 )
                 if end <= t:
                     start = max(start, end)
@@ -64,10 +64,16 @@ class HealthyQuorums:
                 else:
                     return QuorumPeriod(occurrence.start, since=occurrence.start)
         # Cache the quorum by everything that it depends on. The lengths change while a live run goes on.
-        index = self._model_timeline.index(t)
-        key = index, len(self._model_timeline.changes), membership.since(t), len(membership.times), busy_nodes
+        change_index = self._model_timeline.index(t)
+        key = (
+            change_index,
+            len(self._model_timeline.changes),
+            membership.since(t),
+            len(membership.times),
+            busy_nodes,
+        )
         if key not in self._periods:
-            changes, possible = self._model_timeline.changes[: index + 1], membership.at(t)
+            changes, possible = self._model_timeline.changes[: change_index + 1], membership.at(t)
             period = self._period(changes, possible, busy_nodes)
             # Also note which nodes would be a quorum without the faults that only slow nodes down.
             if changes and not period.healthy:
@@ -75,7 +81,7 @@ class HealthyQuorums:
                 period = period._replace(slowed=self._period(unslowed, possible, busy_nodes).healthy)
             self._periods[key] = period
         period = self._periods[key]
-        since = max(start, self._model_timeline.changes[index].at) if index >= 0 else start
+        since = max(start, self._model_timeline.changes[change_index].at) if change_index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
     def by_fault(self, start: float, end: float) -> dict[str, float]:
@@ -113,12 +119,12 @@ class HealthyQuorums:
         nodes are a quorum with all of them. ``busy`` nodes are handling a request and count as impaired.
         Without a quorum, the returned period has no healthy nodes.
         """
-        last = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
-        joins = self._model_timeline.joins()
-        state = last.state
-        started = [node for node in self._nodes if joins.get(node, -inf) <= last.at]
+        last_change = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
+        join_times = self._model_timeline.joins()
+        state = last_change.state
+        started = [node for node in self._nodes if join_times.get(node, -inf) <= last_change.at]
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
-        running = [node for node in started if node not in last.status()]
+        running = [node for node in started if node not in last_change.status()]
         links = _Links(state, self._baseline(changes))
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
         # ``away`` nodes may have left. Those without any possible stake have certainly left.
@@ -137,15 +143,15 @@ class HealthyQuorums:
                 }
                 participants = self._participants.with_stakes(stakes)
                 # The stake must exceed the quorum by more than a rounding error.
-                needed = self._quorum * participants.stake(members) * (1 + 1e-9)
-                if running_stake(participants, clique) > needed:
+                quorum_stake = self._quorum * participants.stake(members) * (1 + 1e-9)
+                if running_stake(participants, clique) > quorum_stake:
                     healthy = tuple(member for member in running if member in clique)
                     connected = (
                         member for member in running if member in clique or links.reaches(member, clique)
                     )
                     serving = tuple(member for member in connected if member not in gone)
-                    return QuorumPeriod(last.done, healthy, serving, is_certain)
-        return QuorumPeriod(last.done)
+                    return QuorumPeriod(last_change.done, healthy, serving, is_certain)
+        return QuorumPeriod(last_change.done)
 
     def _without_slowdowns(self, changes: Sequence[AppliedState]) -> AppliedState:
         """Return the last change without the faults under which nodes still run and reach each other."""

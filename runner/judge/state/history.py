@@ -226,8 +226,8 @@ class History(Timeline):
     def _unobserved_snapshot(self, t: float) -> Snapshot:
         """Build the snapshot of a time at which no node was observed, and record the interruption."""
         self.memory.visibility.interrupt(self.memory.last_two_sample_times[1])
-        before = self._last_sampled.nodes if self._last_sampled else {}
-        nodes = self._nodes.unobserved_views(t, self.roster.names, before)
+        previous_views = self._last_sampled.nodes if self._last_sampled else {}
+        nodes = self._nodes.unobserved_views(t, self.roster.names, previous_views)
         self.snapshot = Snapshot(t, nodes, model=self.model_timeline.state(t))
         return self.snapshot
 
@@ -271,11 +271,11 @@ class History(Timeline):
         host_loss = self._index.outages.excuses(snapshot.t)
         if host_loss is not None:
             snapshot = replace(snapshot, lost=host_loss.text(zero))
-        elif failed := next(
+        elif failed_command := next(
             (command for command in self._index.commands if command.since <= snapshot.t <= command.until),
             None,
         ):
-            snapshot = replace(snapshot, lost=failed.text, lost_remedy=failed_commands.REMEDY)
+            snapshot = replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
         hidden = {
             node.name: outage.text(zero)
             for node in (self.roster.nodes if any(self._index.outages) else ())
@@ -360,11 +360,11 @@ class History(Timeline):
 
         Each layer uses the first of ``CHAIN_FACTS`` that it has an estimator for. The slowest layer decides.
         """
-        chains = (
+        candidates_by_layer = (
             map(memory.interval_estimators.get, CHAIN_FACTS)
             for memory in self.memory.by_layer.values() or (self.memory,)
         )
-        estimators = (next(filter(None, candidates), None) for candidates in chains)
+        estimators = (next(filter(None, candidates), None) for candidates in candidates_by_layer)
         return max(
             (interval.unit_s for estimator in estimators if estimator and (interval := estimator.interval())),
             default=None,

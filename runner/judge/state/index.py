@@ -149,17 +149,20 @@ class JournalIndex(Timeline):
             self.unobservable_since[node.name] = since
             if node.name in self.sampled_processes:
                 self.sampled_processes[node.name].until = since
-            between = self._extra_samples.get(node.name, [])
-            between[:] = [sample for sample in between if sample.t < since]
+            extra_samples = self._extra_samples.get(node.name, [])
+            extra_samples[:] = [sample for sample in extra_samples if sample.t < since]
 
     def _end_unobservable_heartbeats(self) -> None:
         """Mark the heartbeats of each pair as unknown from when either node became unobservable."""
         for item in (*self.heartbeats.items(), *self.port_beats.items()):
-            (a, b, *_), beats = item
-            lost_at = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
-            if lost_at:
-                since = min(lost_at)
-                beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
+            (a, b, *_), transitions = item
+            loss_times = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
+            if loss_times:
+                since = min(loss_times)
+                transitions[:] = [
+                    *(transition for transition in transitions if transition[0] < since),
+                    (since, None),
+                ]
 
     def waits_for_no_node(self) -> bool:
         """Check that no restarted node still has to confirm its version.

@@ -35,16 +35,19 @@ class LayerGraphs:
             return self._all_layers.update(nodes, facts, t)
         # Peer lists that belong to a layer are resolved in each layer and then joined; the others among all
         # nodes.
-        lists = {
+        list_facts = {
             list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))
         }
-        layered = lists & self._layers.facts
-        parts = [
-            tracker.update({name: node for name, node in nodes.items() if name in members}, layered, t)
+        layer_facts = list_facts & self._layers.facts
+        graphs_by_layer = [
+            tracker.update({name: node for name, node in nodes.items() if name in members}, layer_facts, t)
             for tracker, members in self._trackers
         ]
-        joined = {name: self._join(name, [part[name] for part in parts]) for name in parts[0]}
-        return {**self._all_layers.update(nodes, lists - layered, t), **joined}
+        joined = {
+            name: self._join(name, [graphs[name] for graphs in graphs_by_layer])
+            for name in graphs_by_layer[0]
+        }
+        return {**self._all_layers.update(nodes, list_facts - layer_facts, t), **joined}
 
     def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
         """Return the union of the layers' graphs: the same object for as long as they are unchanged."""

@@ -22,6 +22,7 @@ from runner.records.events.run import RunEvent
 BEFORE_S = 0.5
 """Lookahead: a sample in flight when a node is taken down may already show it unresponsive."""
 AFTERWARDS_S = 0.25
+"""Lookback: a sample taken this soon after a node's start or resumption may still show it unresponsive."""
 STALE_S = 3.0
 """A response is stale if its clock lags the modeled clock by more than this."""
 
@@ -178,9 +179,9 @@ class NodeTracker:
     def changed(self, change: AppliedState) -> None:
         """Record the nodes that a model change wipes or restarts."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
-        renewed = self._model_timeline.restarted(nextafter(change.at, -inf), change.at)
-        self._awaiting_exit |= renewed
-        self._starting |= dict.fromkeys(renewed, change.at)
+        restarted = self._model_timeline.restarted(nextafter(change.at, -inf), change.at)
+        self._awaiting_exit |= restarted
+        self._starting |= dict.fromkeys(restarted, change.at)
 
     def started(self, event: StartedEvent) -> None:
         """Record that a node's process started."""
@@ -342,8 +343,8 @@ class NodeTracker:
             return False
         if self._has_restarted_empty(node, t):
             return True
-        is_old = node in self._awaiting_exit or t < self._starting.get(node, t)
-        return not is_old and self._model_timeline.status(t, node) != "down"
+        is_from_old_process = node in self._awaiting_exit or t < self._starting.get(node, t)
+        return not is_from_old_process and self._model_timeline.status(t, node) != "down"
 
     def _has_restarted_empty(self, node: str, t: float) -> bool:
         """Return whether a node has restarted between the wipe of its disk and ``t``."""
@@ -381,13 +382,13 @@ class NodeTracker:
 
         ``answers`` is None if the node was not observed. An interruption is dated to the previous sample.
         """
-        visibility, previous = self._memory.visibility, self._memory.last_two_sample_times[0]
+        visibility, previous_sample_at = self._memory.visibility, self._memory.last_two_sample_times[0]
         if answers:
             visibility.resume(t, node=node)
         else:
-            visibility.interrupt(previous, node=node)
+            visibility.interrupt(previous_sample_at, node=node)
         if answers is False:
-            visibility.fall_silent(node, previous)
+            visibility.fall_silent(node, previous_sample_at)
         else:
             visibility.silent.pop(node, None)
 
@@ -410,10 +411,10 @@ class NodeTracker:
         if not node_clocks or not any(node_clocks):
             return self._usual_offsets.setdefault(node, offset) - offset
         times = (t - 1.0, t - 0.5, t)
-        expected = min(
+        injected_skew_s = min(
             ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in node_clocks for at in times
         )
-        return expected + self._usual_offsets.get(node, 0.0) - offset
+        return injected_skew_s + self._usual_offsets.get(node, 0.0) - offset
 
     def _horizon(self, t: float) -> float:
         """Return the time up to which fault changes may already show in a sample dated ``t``.

@@ -33,14 +33,16 @@ class ReportedGraphTracker:
         self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float = 0.0
     ) -> Mapping[str, ReportedGraph]:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
-        names = sorted({fact.partition(":")[2] for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))})
-        if not names:
+        graph_names = sorted(
+            {fact.partition(":")[2] for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))}
+        )
+        if not graph_names:
             return {}
         live = [nodes[name] for name in self._roster.members if nodes[name].status in ("running", "starting")]
         self._learn_ids(nodes.values(), live)
-        for name in names:
-            if (graph := self._graph(name, live)) != (old := self._graphs.get(name)):
-                one_sided_since = old.one_sided if old else {}
+        for name in graph_names:
+            if (graph := self._graph(name, live)) != (previous_graph := self._graphs.get(name)):
+                one_sided_since = previous_graph.one_sided if previous_graph else {}
                 one_sided = {pair: one_sided_since.get(pair, t) for pair in _one_sided_pairs(graph)}
                 self._graphs = {**self._graphs, name: replace(graph, one_sided=one_sided)}
         return self._graphs

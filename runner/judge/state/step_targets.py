@@ -57,14 +57,14 @@ class StepTargets:
         ]
         key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
         if key not in self._rosters:
-            # ``hits`` maps the names of steps, occurrences and sides to their nodes.
-            hits = dict(self.roster.hits)
+            # ``roster.hits`` maps the names of steps, occurrences and sides to their nodes.
+            nodes_by_name = dict(self.roster.hits)
             for relevant in relevant_by_step:
-                hits |= targets_of(relevant[-1])
-                hits[relevant[-1].step] = tuple(
+                nodes_by_name |= targets_of(relevant[-1])
+                nodes_by_name[relevant[-1].step] = tuple(
                     dict.fromkeys(node for repeat in relevant for node in repeat.targets)
                 )
-            self._rosters[key] = Roster(self.roster.nodes, hits)
+            self._rosters[key] = Roster(self.roster.nodes, nodes_by_name)
         return self._rosters[key]
 
 

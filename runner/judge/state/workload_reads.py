@@ -50,8 +50,8 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     for result, ranges in results.items():
         for stream, first, last in _ranges(load, ranges, t):
             times = load.reads.times_by_reader.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
-            for sent, number, count in _read_times(stream, first, last, t):
-                at = sent if load.has_final_audit else t
+            for sent_at, number, count in _read_times(stream, first, last, t):
+                at = sent_at if load.has_final_audit else t
                 times.add(at, count)
                 if result != "there":
                     stale = StaleRead(at, reader, stream.number, number, result == "wrong", count)
@@ -73,13 +73,13 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
     A read is sent when its write is acknowledged, so that is its time. The report's time ``t`` is the upper
     bound and the fallback.
     """
-    step = max(1, int(_STALE_BUCKET_S / stream.every))
-    for number in range(first, last + 1, step):
+    group_size = max(1, int(_STALE_BUCKET_S / stream.every))
+    for number in range(first, last + 1, group_size):
         is_acknowledged = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
         yield (
             min(stream.acknowledged_at(number), t) if is_acknowledged else t,
             number,
-            min(step, last + 1 - number),
+            min(group_size, last + 1 - number),
         )
 
 

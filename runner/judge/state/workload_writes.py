@@ -37,22 +37,22 @@ _codes = Codes()
 
 def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     """Register the workload that a ``workload`` event announces."""
-    at, interval_s = float(event["at"]), float(event["every"])
+    started_at, interval_s = float(event["at"]), float(event["every"])
     streams = {
-        node: Stream(node, int(number), at + float(phase), interval_s, last_report_at=at)
-        for node, (number, phase) in event["streams"].items()
+        node: Stream(node, int(number), started_at + float(offset_s), interval_s, last_report_at=started_at)
+        for node, (number, offset_s) in event["streams"].items()
     }
-    walks, register = bool(event.get("walks")), event.get("register")
+    scans_blocks, register = bool(event.get("walks")), event.get("register")
     loads[event["load"]] = WorkloadHistory(
         event["load"],
         event["prefix"],
-        at,
+        started_at,
         interval_s,
         float(event["timeout"]),
         streams,
         tuple(event.get("readers") or ()),
-        walks,
-        bool(event.get("counts", walks)),
+        scans_blocks,
+        bool(event.get("counts", scans_blocks)),
         str(event.get("about") or ""),
         has_final_audit=bool(event.get("audits")),
         controls={name: Controls(name in event.get("values", ())) for name in ("find", "read")},
@@ -70,8 +70,8 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
     load = loads[event["load"]]
     t = float(event["t"])
     late_s = float(event.get("late_s") or 0.0)
-    if (busy := event.get("busy")) is not None:
-        load.busy.append((t, float(busy)))
+    if (cpu_pressure := event.get("busy")) is not None:
+        load.busy.append((t, float(cpu_pressure)))
     for node, report in event["nodes"].items():
         stream = load.streams[node]
         # Note the periods since the previous report in which the load generator lagged behind its
