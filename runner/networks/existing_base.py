@@ -58,7 +58,7 @@ class FoundDriver(abc.ABC):
         self.later_programs: Sequence[fingerprints.NodeProgram] = ()
         """The images of upgrades and of helper containers, reported together with the running programs."""
         self._base = Path(folder)
-        self._stderr_path: Path
+        self._complaints: Path
         """The file that collects the stderr of agents and relays."""
         self._run = ""
         self._directory = Path()
@@ -104,8 +104,8 @@ class FoundDriver(abc.ABC):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Connect to the agents and have them locate the nodes, without modifying the network."""
         (folder / "logs").mkdir(exist_ok=True)
-        self._stderr_path = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and relays
-        self._stderr_path.touch()
+        self._complaints = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and relays
+        self._complaints.touch()
         self._lease_s, self._directory = lease_s, folder.resolve()
         self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
         self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
@@ -304,7 +304,7 @@ class FoundDriver(abc.ABC):
         kind = error.kind if isinstance(error, LinkError) else ""
         if kind == "held":  # another run has locked the network
             return Held(str(error))
-        log_lines = self._stderr_path.read_text(errors="replace").strip().splitlines()
+        log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
         if kind == "lost" and log_lines:
             return NetworkError(log_lines[-1].removeprefix("seatrial: "))
         return NetworkError(f"no agent could be reached: {error}")

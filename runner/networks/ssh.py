@@ -60,7 +60,7 @@ class SshDriver(AttachDriver):
 
     def __init__(self, network: Network, *, folder: str) -> None:
         super().__init__(network, folder=folder)
-        self._stderr_path = Path(os.devnull)
+        self._complaints = Path(os.devnull)
         self._record: Path | None = None
         self._hosts = {entry["name"]: Host(**entry) for entry in network.place["inventory"]}
 
@@ -204,7 +204,7 @@ class SshDriver(AttachDriver):
             heal=heal,
             state=Path(f"{host}:{state}"),
             run=self._run,
-            complaints=self._stderr_path,
+            complaints=self._complaints,
             sent=deployment.bootstrap_payload(),
         )
 
@@ -225,7 +225,7 @@ class SshDriver(AttachDriver):
 
     def _unreached(self, error: LinkError | OSError) -> NetworkError:
         """Convert a connection failure to a NetworkError, adding the last stderr line of ssh or the agent."""
-        log_lines = self._stderr_path.read_text(errors="replace").strip().splitlines()
+        log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
         if isinstance(error, LinkError) and error.kind == "lost" and log_lines:
             return NetworkError(f"{error}: {log_lines[-1].removeprefix('seatrial: ')}")
         return super()._unreached(error)

@@ -92,12 +92,12 @@ class DockerDriver(FoundDriver):
 
     def log_of(self, name: str) -> Path | None:
         """Return the configured log file, or else the engine's log file for the container."""
-        log = self._stderr_path.with_name(f"{name}.log")  # the symlink in the run directory's ``logs``
+        log = self._complaints.with_name(f"{name}.log")  # the symlink in the run directory's ``logs``
         return super().log_of(name) or (log if log.is_symlink() else None)
 
     def _link_log(self, name: str, container: Container) -> None:
         """Symlink the container's log file, if it has one, into the run directory."""
-        log = self._stderr_path.with_name(f"{name}.log")  # beside the agent's log
+        log = self._complaints.with_name(f"{name}.log")  # beside the agent's log
         path = container.log
         if container.state == "created":  # the engine reports the path only after the first start
             # Derive it from another container's log path, which differs only in the ID.
@@ -137,7 +137,7 @@ class DockerDriver(FoundDriver):
             for name, container in containers.items():
                 self._link_log(name, container)
             return {
-                HOST: local_transport(state_directories.folder_for(selectors), self._run, self._stderr_path)
+                HOST: local_transport(state_directories.folder_for(selectors), self._run, self._complaints)
             }
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
@@ -146,7 +146,7 @@ class DockerDriver(FoundDriver):
         self._agent_container = AgentContainer(
             self._engine, image, run=self._run, key=state_directories.key_for(selectors)
         )
-        return {HOST: self._agent_container.transport(self._stderr_path)}
+        return {HOST: self._agent_container.transport(self._complaints)}
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         """Yield the fingerprint of each node's image."""

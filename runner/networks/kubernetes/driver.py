@@ -206,7 +206,7 @@ class KubernetesDriver(FoundDriver):
             raise NetworkError(
                 f"{join_names(unmanaged)}: no controller would replace the pod; remove 'restart: pod'"
             )
-        agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._stderr_path)
+        agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._complaints)
         self._namespace_lock = NamespaceLock(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
         )
