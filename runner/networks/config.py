@@ -157,6 +157,8 @@ class DriverKeys(Values):
         "group, or use the 'restart' fault if a supervisor restarts the processes"
     )
     """The error message, with a remedy, for a fault that would leave nodes permanently down."""
+    allows_external_restart: ClassVar[bool] = True
+    """Whether a supervisor may complete the ``restart`` of a node that the driver cannot start."""
 
     @classmethod
     def unable(cls, network: Network, condition: OnLinks) -> Iterable[str]:

@@ -64,6 +64,7 @@ class DockerSettings(DriverKeys):
         "{who} cannot be restarted: Docker removes a container started with --rm when it "
         "exits; use 'isolate' or 'pause'"
     )
+    allows_external_restart = False
 
     project: Text | None = None
     """Compose project that the containers belong to."""

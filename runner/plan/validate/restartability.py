@@ -15,14 +15,14 @@ def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
     unrestartable = {node.name for node in plan.nodes if not node.comes_back}
     if not unrestartable:
         return
+    driver = driver_keys(plan.scenario.network.driver)
     for occurrence in plan.occurrences:
-        down = sorted(
-            unrestartable
-            & {name for span in occurrence.spans for name in _down(plan, occurrence, span.start_s)}
-        )
-        if down:
+        stopped = {name for span in occurrence.spans for name in _down(plan, occurrence, span.start_s)}
+        if "restarted" in occurrence.fault.claims() and not driver.allows_external_restart:
+            stopped.update(occurrence.chosen.targets)
+        if down := sorted(unrestartable & stopped):
             listing = ", ".join(down[:5]) + (" …" if len(down) > 5 else "")
-            text = driver_keys(plan.scenario.network.driver).stays_down.format(who=listing)
+            text = driver.stays_down.format(who=listing)
             yield PlanProblem(text, occurrence.name, plan.steps[occurrence.step].line)
 
 
