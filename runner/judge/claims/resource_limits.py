@@ -281,17 +281,32 @@ def _verify_heal(
     samples = _samples(index, node, removal.done if removal else end, float("inf"))
     if not samples:
         return None, f"the resource usage of {node} was not measured after the heal"
-    if kind == "disk_bytes_s":
+
+    def check(usage: Sequence[UsageSample]) -> tuple[bool | None, str]:
+        if kind != "disk_bytes_s":
+            return _HEAL_CHECKS[kind](usage, limit)
         # Require a smaller speedup while another fault still throttles the disk.
-        agrees, finding = _disk_rate_restored(
-            samples, limit, limit * (MIN_SPEEDUP if remaining_limit is None else SLACK)
-        )
-    else:
-        agrees, finding = _HEAL_CHECKS[kind](samples, limit)
+        return _disk_rate_restored(usage, limit, limit * (MIN_SPEEDUP if remaining_limit is None else SLACK))
+
+    # Samples after the next limit count only if the gap before that limit was too short to decide.
+    next_limit_at = _next_limit_at(index, end + TOLERANCE_S, node, kind)
+    in_gap = [sample for sample in samples if float(sample["at"]) < next_limit_at - TOLERANCE_S]
+    agrees, finding = check(in_gap or samples)
+    if agrees is None:
+        agrees, finding = check(samples)
     evidence.append(
         Evidence(f"{LABELS[kind]} of {node} after the heal", "no limit", finding, samples[0]["at"], agrees)
     )
     return agrees, "" if agrees else f"{node}'s {LABELS[kind]} after the heal: {finding}"
+
+
+def _next_limit_at(index: JournalIndex, t: float, node: str, kind: str) -> float:
+    """Return when a node next gets a new limit of this kind after the time ``t``, or infinity."""
+    current = _limit(index, t, node, kind)
+    for change in index.model_timeline.between(t, float("inf")):
+        if _limit(index, change.at, node, kind) not in (None, current):
+            return change.at
+    return float("inf")
 
 
 def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:

@@ -117,6 +117,24 @@ def test_full_disk_is_verified_only_by_a_write_failing_with_enospc():
     assert fault(starved((17.0, full), (20.5, late), disk_full=True))[0].healed is None
 
 
+@pytest.mark.parametrize("first_healed", [True, False])
+@pytest.mark.parametrize(
+    ("limits", "limited", "free"),
+    [
+        ({"cpu": 0.2}, cpu(1.0, cpu_limit=0.2), cpu(1.0, cpu_limit=None)),
+        ({"memory": MIB}, memory(MIB, memory_limit=MIB), memory(MIB, memory_limit=None)),
+        ({"disk_full": True}, disk(False, "No space left on device"), disk(True)),
+    ],
+)
+def test_heal_of_a_limit_does_not_depend_on_the_heal_of_a_later_limit(limits, limited, free, first_healed):
+    after_first, after_second = (free, limited) if first_healed else (limited, free)
+    journal = starved((17.0, limited), (20.5, after_first), (26.0, limited), (27.5, after_second), **limits)
+    journal.step("later", "starve", 24.0, 27.0, claims=("starved",), targets=["n1"])
+    journal.model(24.0, {"limits": {"n1": limits}}).model(27.0, {})
+    assert fault(journal)[0].healed is first_healed
+    assert fault(journal, "later")[0].healed is not first_healed
+
+
 SLOW, FAST = disk(True, bytes_s=MIB), disk(True, bytes_s=50 * MIB)
 
 
