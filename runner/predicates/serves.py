@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
 from typing import Annotated, Any, Self
@@ -121,7 +121,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             max(load.started_at, view.since, view.onset or 0.0) if view.phase != "before" else load.started_at
         )
         start = max(since, now - recent_s(load, len(recipients)))
-        recent = tally((load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients)
+        spans = {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients}
+        recent = tally(spans.values())
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
@@ -141,6 +142,9 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         ):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
+        if evidence.counterexample:
+            note = _failing_nodes_note({node: tally([span]) for node, span in spans.items()})
+            evidence = replace(evidence, counterexample=evidence.counterexample + note)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
 
@@ -247,6 +251,12 @@ def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> 
     if load.run_has_finished and now > load.stopped:
         return max(load.stopped, now - SILENT_S)
     return now
+
+
+def _failing_nodes_note(by_node: Mapping[str, Tally]) -> str:
+    """Name the nodes at which requests failed, unless that is none or all of them."""
+    failing = [node for node, requests in by_node.items() if _success_rate(requests) < 1]
+    return f"; requests failed only at {names(failing)}" if 0 < len(failing) < len(by_node) else ""
 
 
 def _gap(text: str, remedy: str) -> Evidence:

@@ -289,6 +289,15 @@ def test_serves_predicate_is_unknown_if_baseline_requests_go_unanswered_under_cp
     assert during(sent(answer=half, busy=lambda t: 1.0))[0] == answer
 
 
+@pytest.mark.parametrize(("failing", "named"), [(["n2"], ["n2"]), (N, [])])
+def test_serves_violation_names_the_failing_nodes_unless_all_fail(failing, named):
+    def answer(node, due):
+        return ("refused", "status 400") if node in failing and due > 25 else ("ok", 4.0)
+
+    verdict, reason = always(sent(answer=answer), "serves")
+    assert (verdict, [node for node in N if node in reason]) == ("violated", named)
+
+
 def test_serves_predicate_reports_a_missing_pre_fault_baseline():
     journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
     assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
