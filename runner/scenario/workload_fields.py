@@ -75,10 +75,11 @@ def _parse_success_condition(value: Any) -> Any:
 def _rate(value: Any) -> Any:
     """Parse a rate such as ``50/s`` into requests per second."""
     if isinstance(value, float):  # taken as requests per second
-        return value
-    if not isinstance(value, str) or not re.fullmatch(_RATE, value):
+        rate = value
+    elif isinstance(value, str) and re.fullmatch(_RATE, value):
+        rate = float(value[:-2]) / (60 if value.endswith("m") else 1)
+    else:
         raise problem("rate", "{v} is not a request rate: write 50/s or 30/m", v=format_value(value))
-    rate = float(value[:-2]) / (60 if value.endswith("m") else 1)
     if not 0 < rate <= MAX_RATE_HZ:
         raise problem(
             "rate",

@@ -81,6 +81,8 @@ def test_workload_command_is_listed_as_an_external_program():
         ("«{rate: 5/s}", "'send' is missing"),
         ("{send: transactions, rate: «50}", "write 50/s"),
         ("{send: transactions, rate: «50000/s}", "at most 20000/s"),
+        ("{send: transactions, rate: «50000.0}", "at most 20000/s"),
+        ("{send: transactions, rate: «0.0}", "must be above 0"),
         ("{send: transactions, to: {of: n1, «pick: 1}}", "a fixed set of nodes"),
         ("{send: transactions, to: «n9}", "no node, group or step 'n9'"),
         ("{send: «{http: /$key}}", "needs 'ports'"),
