@@ -13,7 +13,7 @@ _PORTABLE = ("halves.yaml", "gossip.yaml", "local")
 _COMPANIONS = {
     "ethereum": ("geth",),
     "gates": ("devnet",),
-    "known-bugs": ("geth", "nats", "redis"),
+    "known-bugs": ("etcd", "geth", "litecoin", "nats", "redis"),
     "docker": _PORTABLE,
     "kubernetes": _PORTABLE,
     "local": _PORTABLE,

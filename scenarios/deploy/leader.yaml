@@ -11,4 +11,4 @@ expect:
   - {during: headless, within: 9s, that: {is: leader, of: headless.rest, share: exactly 1}}
   - {after: headless, within: 15s, that: [connected, {is: leader, share: exactly 1}, {agree: leader_id}, {progress: height}]}
   - {always: [no_crash, nothing_lost, {never_back: height}]}
-# Intended blind spot: a fork, because the etcd preset reports no hashes (../etcd/network.yaml shows how to add them).
+# Intended blind spot: a fork, because the etcd preset reports no hashes (the 'etcd' example shows how to add them).

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 
@@ -15,6 +16,14 @@ def test_every_copied_example_passes_the_check_command(call, folder, name):
     own = [file for file in files if file.startswith(f"scenarios/{name}/")]
     checked = call("check", *(own or files))
     assert checked.exit_code == 0, checked.stderr
+
+
+@pytest.mark.parametrize("name", bundled_examples.names())
+def test_a_copied_example_includes_the_files_that_it_uses_from_other_examples(tmp_path, name):
+    copied = [file for file in bundled_examples.copy(name, tmp_path) if file.suffix == ".yaml"]
+    assert copied
+    used = [file.parent / path for file in copied for path in re.findall(r"\.\./[\w./-]+", file.read_text())]
+    assert [path for path in used if not path.exists()] == []
 
 
 def test_init_preserves_the_executable_bit_of_copied_scripts(call, folder):
