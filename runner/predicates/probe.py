@@ -99,7 +99,7 @@ def _response_timeout_s(previous: Reply | None) -> float:
 
 
 def _unanswered(text: str) -> Evidence:
-    return Evidence(gaps=(Gap(text, "check the probe's provider and its 'timeout'"),))
+    return Evidence(gaps=(Gap(text, "check that the probe's provider works and responds within 2 s"),))
 
 
 def shown(value: Any) -> str:

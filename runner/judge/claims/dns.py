@@ -164,7 +164,9 @@ def _healed(
     """
     still_blocked = index.model_timeline.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
     unblocked = [host for host in hosts if host not in still_blocked]
-    if after is None or not unblocked:
+    if not unblocked:
+        return None, f"another fault blocks the same hostnames at {node}"
+    if after is None:
         return None, f"DNS was not queried from {node} after the heal"
     changed = [host for host in unblocked if host in after and after[host] != (before or {}).get(host)]
     failed_controls = [
