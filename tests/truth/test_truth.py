@@ -171,7 +171,7 @@ def test_disabling_any_soundness_rule_is_detected_by_the_simulation(rule, monkey
     assert_clean(run_seeds([failure.seed]))
 
 
-def test_not_requiring_progress_during_the_hold_period_is_detected_as_a_false_held(monkeypatch):
+def test_reference_model_catches_a_judge_that_accepts_a_recovery_without_progress(monkeypatch):
     """Use a fixed script: few random ones halt exactly one block after the fault."""
     nodes = ("n1", "n2", "n3")
     world = World(

@@ -79,7 +79,7 @@ def test_automatic_flow_counting_waits_for_a_udp_socket_and_flags_a_port_shared_
     assert "may be only discovery" in sample["udp"]["n1"]
 
 
-def test_the_kernel_removes_the_table_of_a_killed_monitor(lab):
+def test_the_kernel_removes_the_nftables_table_of_a_killed_monitor(lab):
     monitor = MonitorClient(lab)
     observe(monitor)
     assert "udp_flows_seatrial" in tables(lab)

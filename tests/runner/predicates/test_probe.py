@@ -142,7 +142,7 @@ def test_slightly_delayed_response_does_not_make_the_window_unknown():
     assert answer(add_replies(journal, 12.0, 20.0), expect("during", PROBE, of="split"))[0] == "held"
 
 
-def test_responses_outside_the_tolerance_violate_the_window():
+def test_responses_outside_the_tolerance_violate_the_expectation():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
     verdict, reason = answer(add_replies(add_replies(network(), 5.0, 10.0), 10.0, 20.0, met=False), after)
     assert verdict == "violated"

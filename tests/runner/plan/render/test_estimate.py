@@ -55,7 +55,7 @@ def test_a_step_that_the_limits_would_reject_is_reported():
     assert "the run would stop" in text(planned)
 
 
-def test_a_plan_with_known_times_has_no_estimate():
+def test_a_plan_with_fixed_start_times_marks_no_time_as_estimated():
     planned = plan(step("nap", "pause", "n1", "2s", "3s"))
     assert "estimated" not in as_json(planned)
     assert "~" not in text(planned)
