@@ -283,8 +283,8 @@ def test_kill_with_wipe_deletes_the_node_data(trial, scenario):
     words = script.replace("$data", "$HOME")
     live = trial(
         scenario(
-            "timeline:\n  - {at: 500ms, for: 500ms, kill: {of: s1, wipe: true}, name: wiped}\n"
-            "  - {at: 500ms, for: 500ms, kill: s2, name: crash}\nexpect: [{before: faults, that: up}]\nlimits: {lose_quorum: true}\n",
+            "timeline:\n  - {at: 500ms, for: 1500ms, kill: {of: s1, wipe: true}, name: wiped}\n"
+            "  - {at: 500ms, for: 1500ms, kill: s2, name: crash}\nexpect: [{before: faults, that: up}]\nlimits: {lose_quorum: true}\n",
             network=f'{{names: s, count: 3, run: [sh, -c, "{words.replace("$", "$$")}"]}}',
         ),
         "--json",
