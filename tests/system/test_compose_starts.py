@@ -137,6 +137,7 @@ def test_a_partition_applies_to_a_replaced_node_from_its_first_packet(docker, tr
         name: {**SERVICE, "image": IMAGE, "command": ["python3", "-S", "-c", SEND, peer], "entrypoint": []}
         for name, peer in (("one", "two"), ("two", "three"), ("three", "two"))
     }
+    services["one"]["depends_on"] = ["two"]  # a DNS lookup of an absent peer can block until the fault
     timeline = [
         {"at": "1s", "for": "10m", "isolate": "one-1"},
         {"at": "3s", "restart": {"of": "one-1", "wipe": True}},
