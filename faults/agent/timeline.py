@@ -67,7 +67,7 @@ class Timeline:
         self._reconcilers = holders
         self._schedule = Schedule()
         self._lease = Lease()
-        self._lease_heals = 0
+        self._lease_heals_in_progress = 0
         """The number of heals after an expired lease that are still in progress."""
         self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
@@ -97,7 +97,7 @@ class Timeline:
     @property
     def awaits_lease(self) -> bool:
         """Whether a lease is held, or the heal after its expiry has not been reported yet."""
-        return self._lease.held or self._lease_heals > 0
+        return self._lease.held or self._lease_heals_in_progress > 0
 
     # --- requests
 
@@ -446,11 +446,11 @@ class Timeline:
         """Heal if the lease has just expired, and emit ``lease`` when that is done."""
 
         def report(problems: list[str]) -> None:
-            self._lease_heals -= 1
+            self._lease_heals_in_progress -= 1
             self._emit("lease", left=problems)
 
         if self._lease.just_expired(_boot_time()):
-            self._lease_heals += 1
+            self._lease_heals_in_progress += 1
             self.heal("lease", report)
 
     def _check_partitions(self, instant: float) -> None:

@@ -129,14 +129,14 @@ class Network:
         # The reply's "trial" names the fault's occurrence. The part before any dot is the step's name.
         name = self._request("inject", steps=[to_json(step)])["trial"].partition(".")[0]
         try:
-            begun = self._request("begun", step=name)
+            affected_nodes = self._request("begun", step=name)
             self._await_evidence()
         except BaseException:
             with suppress(RunError):
                 self._request("heal", steps=[name])
             raise
-        sides = {side: tuple(nodes) for side, nodes in begun["sides"].items()}
-        return InjectedFault(name, tuple(begun["targets"]), sides, self)
+        sides = {side: tuple(nodes) for side, nodes in affected_nodes["sides"].items()}
+        return InjectedFault(name, tuple(affected_nodes["targets"]), sides, self)
 
     def heal(self) -> None:
         """End all active faults."""
@@ -266,7 +266,8 @@ class Network:
         while True:
             is_late = time.monotonic() > deadline
             cpu_time_before = time.thread_time()
-            gaps = evidence_gaps(index_of(self._journal)[0]).keys()
+            index, _ = index_of(self._journal)
+            gaps = evidence_gaps(index).keys()
             # Do not wait again for gaps on which an earlier call has already timed out.
             if gaps <= self._overdue_gaps or is_late:
                 self._overdue_gaps = set(gaps)
@@ -288,8 +289,9 @@ class Network:
         try:
             return self._process.ask(action, **fields)
         except ControlError as error:
+            index, _ = index_of(self._journal)
             # If the final heal has begun or the process has exited, the real cause is that the run is over.
-            if index_of(self._journal)[0].heals or self._process.wait(0):
+            if index.heals or self._process.wait(0):
                 raise self._ended_error() from None
             raise (InputError if error.refused else RunError)(str(error)) from None
 

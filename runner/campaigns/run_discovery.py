@@ -37,7 +37,7 @@ MAX_DEPTH = 4
 """Maximum search depth; ``runs/<gate>/trials/<run>`` takes three levels."""
 PROGRAMS_LOOKAHEAD = 100
 """Number of events after the steady state within which ``programs`` is expected."""
-_NO_CONDITION = frozenset({"seatrial", "name", "about", "seed", "parameters", "sweep", RESOLVED})
+_METADATA_KEYS = frozenset({"seatrial", "name", "about", "seed", "parameters", "sweep", RESOLVED})
 
 
 @dataclass(frozen=True)
@@ -105,6 +105,7 @@ def _drop_copies(discovered: FoundRuns) -> None:
     unique_records: dict[str, RunRecord] = {}
     # Visit violated runs first, then inconclusive ones, then held ones.
     for record in sorted(discovered.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
+        # Copies share a name, seed and wall-clock start time. A run without that time counts as unique.
         started = record.header.get("wall") or record.folder
         first = unique_records.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
         if first is not record:
@@ -171,7 +172,8 @@ def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] 
     if history.problems:
         discovered.unread[str(folder)] = "; ".join(history.problems)
     results = history.results
-    for result in (r for r in results if not r.run):
+    lost_trials = (result for result in results if not result.run)
+    for result in lost_trials:
         discovered.unread[f"{folder}: {result.trial}"] = result.reasons[0]
     return {r.run: r for r in results if r.run}
 
@@ -198,12 +200,15 @@ def _read_record(run: RunDirectory, campaign_result: Result | None) -> RunRecord
     resolved = document.get(RESOLVED)
     parameters = resolved.get("parameters") if isinstance(resolved, dict) else None
     return RunRecord(
-        run.path,
-        verdict,
-        {str(k): format_scalar(v) for k, v in parameters.items()} if isinstance(parameters, dict) else {},
-        dict(_leaves({k: v for k, v in document.items() if k not in _NO_CONDITION})),
-        _header(run),
-        trial_results.run_duration_s(run),
+        folder=run.path,
+        verdict=verdict,
+        parameters=(
+            {str(k): format_scalar(v) for k, v in parameters.items()} if isinstance(parameters, dict) else {}
+        ),
+        conditions=dict(_leaves({k: v for k, v in document.items() if k not in _METADATA_KEYS})),
+        header=_header(run),
+        took_s=trial_results.run_duration_s(run),
+        # The campaign counts the trial as violated if it is conclusive (``counts``) and did not hold.
         is_blamed=campaign_result is not None and campaign_result.counts and not campaign_result.held,
         identity=of_run(run.path),
         is_brief=trial_results.is_brief(run),
@@ -225,16 +230,19 @@ def _validate_verdict(verdict: Verdict) -> None:
 
 
 def _header(run: RunDirectory) -> dict[str, Any]:
-    """Return the journal's ``run`` event, merged with the later ``programs`` event."""
+    """Return the journal's ``run`` event, merged with the later ``programs`` event.
+
+    To avoid reading the whole journal, give up ``PROGRAMS_LOOKAHEAD`` events after the steady state.
+    """
     header: dict[str, Any] = {}
     events_left = PROGRAMS_LOOKAHEAD
     for event in Reader(run.journal).events():
-        if event["event"] == "run":  # repeated once more details are known
+        if event["event"] == "run":  # repeated once more details are known; keep the first wall-clock time
             header = {**event, "wall": header.get("wall", event.get("wall"))}
         elif event["event"] == "programs":
             return {**header, "programs": _programs(event.get("programs"))}
-        # The countdown starts at the steady state.
-        if event["event"] == "steady" or events_left < PROGRAMS_LOOKAHEAD:
+        is_counting_down = events_left < PROGRAMS_LOOKAHEAD
+        if event["event"] == "steady" or is_counting_down:
             events_left -= 1
         if not events_left:
             break

@@ -78,17 +78,20 @@ class TrialPool:
         self._started = [entry.attempt for entry in self.history.entries.values()]
         self._used = {attempt.network for attempt in self._started}
         trial_records.create(self.folder, self._started)
-        # Check the last trial on each network. If it has no recorded end, it may still hold the lease.
-        for entry in {e.attempt.network: e for e in self.history.entries.values()}.values():
+        last_by_network = {entry.attempt.network: entry for entry in self.history.entries.values()}
+        for entry in last_by_network.values():
+            # A trial without a recorded end may still hold the lease.
             if entry.attempt.ending is None and not entry.result.ended:
                 self._mark_network_locked(entry.attempt.trial, entry.attempt.network)
 
     def has_room(self, network: str = "") -> bool:
         """Return whether a trial may start now. ``network`` identifies its existing network, if any."""
-        busy = [*self._resetting, *(used for _, used in self.running.values())]
-        if len(busy) >= self.parallel or self.failure or self.processes.stopped:
+        busy_networks = [*self._resetting, *(trial_network for _, trial_network in self.running.values())]
+        if len(busy_networks) >= self.parallel or self.failure or self.processes.stopped:
             return False
-        return not network or (network not in busy and time.monotonic() >= self._locked_until.get(network, 0))
+        return not network or (
+            network not in busy_networks and time.monotonic() >= self._locked_until.get(network, 0)
+        )
 
     def offer(self, trial: GateTrial, request: TrialRequest, network: str = "") -> bool:
         """Start a trial if it can start now, and return whether it did. Raises DirectoryError.
@@ -164,7 +167,8 @@ class TrialPool:
         if not ended.code:
             self._fresh.add(ended.key)
         elif self.reset and not cancelled:
-            # A rollout also fails when the release does not start, so resuming must not be a free retry.
+            # The release under test may be the cause, if it does not start. Record a trial, so that the
+            # failure still counts when the campaign is resumed.
             reason = network_reset.describe_failure(self.reset, ended.code, ended.last_error_line)
             self.failure = f"the network could not be reset: {reason}"
             self._close(
@@ -175,24 +179,27 @@ class TrialPool:
         """Record how a trial ended, and handle a lease or fault that it left behind."""
         attempt, network = self.running.pop(ended.key)
         code = ended.code
+        killed_by_signal = code < 0
         if self.folder:
             result = read_result(attempt.trial, self.folder / TRIALS / attempt.run, never=self.never)
-            code = code if code >= 0 else result.exit_code
+            code = result.exit_code if killed_by_signal else code
             edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
-            earlier = (r for r in self.history.results if r.run and r.trial.series == attempt.trial.series)
+            earlier_runs = (
+                r for r in self.history.results if r.run and r.trial.series == attempt.trial.series
+            )
+            is_conclusive = result.counts
             ending = TrialExit(
                 exit_code=code,
                 outcome="violated" if ended.is_violated else result.outcome,
-                message="" if result.counts else ended.error_message,
+                message="" if is_conclusive else ended.error_message,
                 cancelled=cancelled,
                 broken=result.broken,
                 edited=edited,
                 # The unchanged scenario ran before the reset, so only the nodes can have made it invalid.
-                nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier),
+                nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier_runs),
             )
             self._close(attempt, ending)
-        # A negative code means that a signal killed the trial, so it could not release its lease.
-        if ended.code < 0 and not cancelled:
+        if killed_by_signal and not cancelled:  # the trial could not release its lease
             self._mark_network_locked(attempt.trial, network)
         if code == NOT_HEALED:
             self.left_fault = True

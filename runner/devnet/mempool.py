@@ -37,8 +37,10 @@ class Transactions(Peering):
     def __init__(self, config: Config) -> None:
         super().__init__(config)
         self.pool: dict[str, None] = {}
+        """The pending transactions, as an ordered set."""
         self.line: dict[str, Block] = {}
         self.included: set[str] = set()
+        """The transactions of the blocks in ``line``."""
 
     # -- receiving --
 
@@ -53,7 +55,7 @@ class Transactions(Peering):
         drop.
         """
         if key not in self.ledger.applied:
-            self.out.append(Store(["t", key]))
+            self.out.append(Store(["t", key]))  # "t" tags a transaction record
         if self.is_new(key):
             self.hold([key])
 
@@ -81,7 +83,7 @@ class Transactions(Peering):
     # -- sending --
 
     def spare(self, link: PeerLink, keys: Iterable[str]) -> None:
-        """Remove transactions from a peer's gossip queue."""
+        """Remove transactions from a peer's gossip queue (``news``)."""
         if link.news:
             for key in keys:
                 link.news.pop(key, None)

@@ -66,6 +66,8 @@ def _undecided_recovery(
         )
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
+    # The last gap gives the reason. Without gaps, use the samples that were too early or had no running
+    # target (``neutral``).
     gaps = [sample for sample in (*counted_samples, *samples) if sample.is_gap]
     gaps = gaps or [sample for sample in samples if sample.finding.neutral]
     if samples and not gaps:
@@ -383,6 +385,7 @@ def _when(frame: Frame, t: float) -> str:
 
 def _origin(frame: Frame) -> str:
     """Name the event from which the window's deadline counts."""
+    # The occurrence "faults" stands for all faults together.
     return frame.origin or (
         "the last fault" if frame.occurrence == "faults" else f"the end of {frame.occurrence}"
     )

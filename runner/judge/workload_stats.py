@@ -44,20 +44,20 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     phases = _tally_phases(load, index)
     # The numbers of lost and of duplicated writes are None if none was found but some may have been missed.
     return WorkloadVerdict(
-        load.about,
-        sum(stream.sent for stream in streams),
-        total.acknowledged,
-        total.refused,
-        total.unknown + total.missed,
-        dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
-        outage,
-        node_outage,
-        {phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
-        count(losses.lost) if losses.lost or (is_certain and not losses.pending) else None,
-        count(duplicated) if duplicated or (is_certain and load.detects_duplicates) else None,
-        tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
-        load.late_s(load.streams, -inf, inf),
-        tuple(
+        about=load.about,
+        sent=sum(stream.sent for stream in streams),
+        acknowledged=total.acknowledged,
+        refused=total.refused,
+        unknown=total.unknown + total.missed,
+        whys=dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
+        outage=outage,
+        node_outage=node_outage,
+        latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
+        lost=count(losses.lost) if losses.lost or (is_certain and not losses.pending) else None,
+        doubled=count(duplicated) if duplicated or (is_certain and load.detects_duplicates) else None,
+        astray=tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
+        late_s=load.late_s(load.streams, -inf, inf),
+        unserved=tuple(
             phase
             for phase, requests in phases.items()
             if not requests.acknowledged and (requests.refused or requests.unknown)
@@ -99,11 +99,12 @@ def _length_s(outage: ClientOutage) -> float:
 
 
 def _outage(
-    load: WorkloadHistory, streams: Sequence[Stream], zero: float, joined: float | None = None
+    load: WorkloadHistory, streams: Sequence[Stream], steady_at: float, joined: float | None = None
 ) -> ClientOutage | None:
     """Return the longest outage in which none of the streams got an acknowledgement, if any.
 
-    ``joined`` is the time at which a step started the streams' node.
+    The outage's times are relative to ``steady_at``, the time of the steady state. ``joined`` is the time at
+    which a step started the streams' node.
     """
     slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
     # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
@@ -111,7 +112,7 @@ def _outage(
     for stream in streams:
         served |= int.from_bytes(stream.served[:slot_count], "little")
     # Ignore the slots before the steady state (except in old journals), and before the node joined.
-    ignored_slots = max(0, ceil((zero - load.started_at) / SLOT_S)) if load.has_final_audit else 0
+    ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
     # An outage is a run of zero bytes: slots without an acknowledgement in any stream.
@@ -123,8 +124,8 @@ def _outage(
     if (end_slot - start_slot) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
     return ClientOutage(
-        load.started_at + start_slot * SLOT_S - zero,
-        load.started_at + end_slot * SLOT_S - zero,
+        load.started_at + start_slot * SLOT_S - steady_at,
+        load.started_at + end_slot * SLOT_S - steady_at,
         ongoing=end_slot == slot_count,
     )
 

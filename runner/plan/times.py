@@ -43,6 +43,7 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
         raise Undecided(moment.name)
     if moment.anchor == "start":
         return round_time(referenced[0].start_s + offset_s)
+    # The end is unknown while the step has further occurrences to plan, or an activity has yet to finish.
     if moment.name in occurrences.next_draws or any(occurrence.awaited for occurrence in referenced):
         raise Undecided(f"the end of '{moment.name}'")
     # Repeated activities (``beside``) may overlap, so the last to start need not be the last to end.
@@ -53,7 +54,7 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
     )
     if last.end_s is None:
         raise TimeError(f"'{moment}' never occurs: {last.name} lasts to the end of the run")
-    if last.pending:
+    if last.pending:  # a rolling fault has batches left, so its end is provisional
         raise Undecided(moment.name)
     return round_time(last.end_s + offset_s)
 

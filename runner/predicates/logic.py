@@ -14,6 +14,7 @@ def negation(found: Finding) -> Finding:
     """Negate a condition's result: held becomes violated and vice versa."""
     nodes = {node: (_OPPOSITE[answer], text) for node, (answer, text) in found.nodes.items()}
     answer = _OPPOSITE[found.answer]
+    # Reset the fields that apply only to the original condition, such as the distance from its bound.
     return found._replace(
         answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None, measured_from=None
     )
@@ -25,12 +26,13 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         return parts[0]
     rank = min(map(_rank, parts))
     worst = [part for part in parts if _rank(part) == rank]
+    # Keep each node's worst result, which has the lowest ``SEVERITY``.
     nodes: dict[str, tuple[Answer, str]] = {}
     for part in parts:
         for node, (answer, text) in part.nodes.items():
             if node not in nodes or SEVERITY[answer] < SEVERITY[nodes[node][0]]:
                 nodes[node] = answer, text
-    polled = [part.polled for part in worst if part.polled is not None]
+    poll_times = [part.polled for part in worst if part.polled is not None]
     # The first of the worst findings that has a distance gives the fields that are not merged here.
     base = next((part for part in worst if part.distance is not None), worst[0])
     return base._replace(
@@ -48,7 +50,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
             (part.measured_from for part in parts if part.measured_from is not None), default=None
         ),
         error=next((part.error for part in parts if part.error), ""),
-        polled=max(polled) if len(polled) == len(worst) else None,
+        polled=max(poll_times) if len(poll_times) == len(worst) else None,
     )
 
 

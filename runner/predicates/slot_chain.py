@@ -53,7 +53,8 @@ class SlotChains:
     def __init__(self, memory: FactHistory, *, attributed: bool = False) -> None:
         self._ledger: Ledger = memory.ledgers.get(HEAD, Ledger())
         self._ledger.flush()
-        self._heads, self._proposers = memory.series(HEAD), memory.series(PROPOSER) if attributed else {}
+        self._heads = memory.series(HEAD)
+        self._proposers = memory.series(PROPOSER) if attributed else {}
         self._parents = memory.texts.get(PARENT, {})
         self._blocks: dict[Point, Block] = {}
 
@@ -85,10 +86,10 @@ class SlotChains:
         links = list(self.walk(node, first_slot))
         # Missed slots are those after the head, and the empty slots below each block, within the period.
         missed = max(0, last_slot - max(tip.slot, first_slot - 1))
-        missed += sum(
-            max(0, min(block.slot, last_slot + 1) - max(block.slot - empty_below, first_slot))
-            for block, empty_below in links
-        )
+        for block, empty_below in links:
+            gap_start = max(block.slot - empty_below, first_slot)
+            gap_end = min(block.slot, last_slot + 1)  # exclusive
+            missed += max(0, gap_end - gap_start)
         return Period(
             max(0, last_slot - first_slot + 1),
             missed,

@@ -73,9 +73,8 @@ class View(Instant):
             for node in self._running
             if node in reporting
         ]
-        return max(
-            (height for height in heights if isinstance(height, int | float)), default=None
-        ), None in heights
+        highest = max((height for height in heights if isinstance(height, int | float)), default=None)
+        return highest, None in heights
 
     @cached_property
     def earlier_top_heights(self) -> Mapping[str, float]:
@@ -86,6 +85,7 @@ class View(Instant):
     def possible_fork_depths(self) -> Mapping[str, Depth]:
         """For each node, the bounds on a fork between running nodes that report no common ``head``."""
         poll_s = self.memory.visibility.poll_interval_s("head")
+        # Nodes on one chain need some time to report a common block, so ignore branches newer than that.
         wait_s = branches.LINK_SAMPLES * self.sample_s + branches.LINK_POLLS * poll_s
         return branches.possible_fork_depths(self.memory.ledgers["head"], self._running, self.now.t - wait_s)
 
@@ -93,6 +93,7 @@ class View(Instant):
         """Return the nodes that the target fields select, running or not; all but helpers by default."""
         if not has_selector(targets):
             return self.roster.members
+        # ``selected`` has a (condition, node) pair for each node that meets a ``where`` condition.
         return self.roster.select(targets, lambda node, where: (where, node) in self.selected)
 
     def chosen(self, targets: Targets) -> tuple[str, ...]:
@@ -112,8 +113,10 @@ class View(Instant):
     def _ran_earlier(self, node: str) -> bool:
         """Return whether a stopped node was observed in the window, or should have been."""
         downtimes = self.memory.down.get(node)
-        # A node that has been down since the window opened did not run in it.
-        if not downtimes or downtimes[-1][0] <= self.since:
+        if not downtimes:
+            return False
+        down_since, _ = downtimes[-1]
+        if down_since <= self.since:  # it has been down for the whole window
             return False
         # An empty fact name stands for the node itself.
         was_never_observed = observations.is_never_observed(self, node, "")
@@ -156,5 +159,5 @@ class View(Instant):
         facts = self.node(node).facts
         value = facts.get(name)
         if value is None and name == "height" and is_point(facts.get("head")):
-            return facts["head"][0]
+            return facts["head"][0]  # a point is [height, hash]
         return value

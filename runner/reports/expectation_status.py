@@ -56,6 +56,7 @@ class ExpectationStatus:
         )
         self._evaluated_at = -inf
         self._waits = WaitNotices()
+        # By display name: the last announced status, and the start time of the current failure.
         self._announced: dict[str, str] = {}
         self._failing_since: dict[str, float] = {}
         self._is_over = False
@@ -76,10 +77,10 @@ class ExpectationStatus:
             "event": "standing",
             "notices": [notice for window in pending for notice in self._notices(window, now)],
             "expectations": [self._row(window, now) for window in pending],
-            "until": self._until(),
+            "until": self._timeline_end(),
         }
 
-    def _until(self) -> float | None:
+    def _timeline_end(self) -> float | None:
         """Return when the last known window closes, which is the end of the displayed timeline."""
         ends = [
             occurrence.end
@@ -91,11 +92,10 @@ class ExpectationStatus:
     def _display_name(self, pending: Pending) -> str:
         """Return an expectation's name, with its fault occurrence in parentheses if that adds something."""
         name = self._parts[pending.name].name
-        return (
-            name
-            if pending.occurrence == "faults" or pending.occurrence in name
-            else f"{name} ({pending.occurrence})"
-        )
+        covers_all_faults = pending.occurrence == "faults"
+        if covers_all_faults or pending.occurrence in name:
+            return name
+        return f"{name} ({pending.occurrence})"
 
     def _row(self, pending: Pending, now: float) -> dict[str, Any]:
         """Return a window's row of the ``standing`` event. An announced failure remains ``violated``."""

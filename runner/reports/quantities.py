@@ -33,24 +33,27 @@ class Quantity:
     is_default: bool = True
 
     def format(self, value: float) -> str:
-        """Format a value without its unit. A loss never rounds to 100%."""
+        """Format a value without its unit. Percentages round down, so that 99.999 is not shown as 100."""
         if self.unit == "%":
-            return f"{math.floor(round(value * 100, 6)) / 100:g}"
+            hundredths = round(value * 100, 6)  # removes floating-point error before rounding down
+            return f"{math.floor(hundredths) / 100:g}"
         return f"{value:.0f}" if value >= 1000 else f"{value:.4g}"
 
 
 def _propagation(share: str, *, is_default: bool = False) -> Quantity:
     """Define the quantity of the time in which messages reach a percentage of the nodes."""
-    censored = f"the median message never reached {share} of the nodes"
+    no_value_reason = f"the median message never reached {share} of the nodes"
     label = f"time to {share} of nodes"
-    return Quantity(label, "ms", "a 'propagates' check", censored, has_phases=True, is_default=is_default)
+    return Quantity(
+        label, "ms", "a 'propagates' check", no_value_reason, has_phases=True, is_default=is_default
+    )
 
 
 def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
     """Define the quantity of a workload's latency at a percentile, such as ``p95``."""
-    censored = "no request was acknowledged"
+    no_value_reason = "no request was acknowledged"
     label = f"{percentile} latency"
-    return Quantity(label, "ms", "a workload", censored, has_phases=True, is_default=is_default)
+    return Quantity(label, "ms", "a workload", no_value_reason, has_phases=True, is_default=is_default)
 
 
 QUANTITIES = {

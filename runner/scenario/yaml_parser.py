@@ -145,19 +145,19 @@ def _decode(text: str | bytes, file: str, document: Document) -> str | None:
 
 
 class _Builder:
-    """Builds the document ``out`` from YAML parser events. ``stack`` has the open lists and mappings."""
+    """Builds ``document`` from YAML parser events. ``stack`` has the open lists and mappings."""
 
     def __init__(self, text: str, file: str, document: Document) -> None:
         self.lines = _BREAK.split(text)
-        self.comments = "#" in text
+        self.may_have_comments = "#" in text
         self.file = file
-        self.out = document
+        self.document = document
         self.stack: list[_Frame] = []
-        self.count = 0
-        self.documents = 0
+        self.value_count = 0
+        self.document_count = 0
 
     def problem(self, mark: Position, message: str) -> None:
-        self.out.problems.append(Problem(mark.file, mark.line, mark.column, message))
+        self.document.problems.append(Problem(mark.file, mark.line, mark.column, message))
 
     def take(self, event: yaml.Event) -> None:
         """Add one YAML parser event to the document.
@@ -182,8 +182,8 @@ class _Builder:
             )
             self._add_value(None, event)
         elif isinstance(event, yaml.DocumentStartEvent):
-            self.documents += 1
-            if self.documents > 1:
+            self.document_count += 1
+            if self.document_count > 1:
                 self.problem(
                     self._position(event),
                     "a file must contain one YAML document, but '---' begins a second one",
@@ -197,8 +197,8 @@ class _Builder:
     def _check_event(self, event: yaml.Event) -> Position:
         """Count a value, report its anchor or tag, and return its position. Raises _Stop at the limit."""
         position = self._position(event)
-        self.count += 1
-        if self.count > MAX_VALUES:
+        self.value_count += 1
+        if self.value_count > MAX_VALUES:
             self.problem(position, f"more than {MAX_VALUES} values: too large for a scenario")
             raise _Stop
         if getattr(event, "anchor", None):
@@ -242,12 +242,12 @@ class _Builder:
         if loc is None:
             return
         if not isinstance(value, str):
-            self.out.scalar_texts[loc] = event.value
-        if self.comments:  # the file has a '#', which may have cut this scalar short
+            self.document.scalar_texts[loc] = event.value
+        if self.may_have_comments:  # a '#' meant as text may have cut this scalar short
             end: Any = event.end_mark
             rest = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
             if re.match(r"[ \t]+#", rest):
-                self.out.cut[loc] = rest.strip()
+                self.document.cut[loc] = rest.strip()
 
     def _on_key(self, frame: _Frame, text: str, position: Position) -> None:
         """Start a mapping entry; a merge key or a duplicate is reported, and its value discarded."""
@@ -259,11 +259,11 @@ class _Builder:
             self.problem(position, "merge keys (<<) are not supported: write the values out")
             frame.dropped = True
         elif text in frame.collection:  # the mapping being built already has this key
-            first = self.out.keys[loc]
+            first = self.document.keys[loc]
             self.problem(position, f"'{text}' is given twice, first on line {first.line}")
             frame.dropped = True
         else:
-            self.out.keys[loc] = position
+            self.document.keys[loc] = position
 
     def _add_value(self, value: Any, event: yaml.Event) -> Loc | None:
         """Add a scalar to the open container, and return its path; None if it is discarded."""
@@ -279,14 +279,13 @@ class _Builder:
     def _store(self, value: Any, loc: Loc | None, position: Position) -> None:
         """Store a value in the open container, or as the document's root, unless it is discarded.
 
-        ``out`` is the document being built, and a frame's ``into`` is its list or mapping. ``loc`` is None
-        for a discarded value.
+        ``loc`` is None for a discarded value.
         """
         if loc is None:
             return
-        self.out.values[loc] = position
+        self.document.values[loc] = position
         if not self.stack:
-            self.out.data = value
+            self.document.data = value
         elif isinstance(self.stack[-1].collection, list):
             self.stack[-1].collection.append(value)
         else:

@@ -80,7 +80,9 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
         ]
         if not untraced:
             break
-        problems += service.set(str(record["node"]), int(record["inode"]), None, untraced)["problems"]
+        # Setting no skew (``line=None``) restores the real clock.
+        reply = service.set(str(record["node"]), int(record["inode"]), line=None, pids=untraced)
+        problems += reply["problems"]
     service.end()
     os.write(result_fd, json.dumps(problems).encode())
 

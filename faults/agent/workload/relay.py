@@ -65,6 +65,7 @@ class LoadRelay:
     def follow(self, gone: list[str]) -> None:
         """Send the generator the current nodes; ``gone`` names the removed ones."""
         if self._stream is not None:
+            # An entry without a network namespace (``ns``) removes its node.
             nodes = [*self._nodes(), *({"name": name, "ns": None} for name in gone)]
             self._send({"do": "nodes", "nodes": nodes}, None)
 

@@ -191,13 +191,14 @@ def _series_to_json(series: Series) -> dict[str, Any]:
 
 def _tally_to_json(tally: Tally) -> dict[str, Any]:
     """Serialize a series' results. ``holds`` is the confidence interval of the fraction that holds."""
+    controls_held, controls_violated = tally.undisturbed
     return {
         **_series_to_json(tally.series),
         "held": tally.held,
         "violated": tally.violated,
         "inconclusive": tally.inconclusive,
         "unwell": tally.unhealthy,
-        "undisturbed": {"held": tally.undisturbed[0], "violated": tally.undisturbed[1]},
+        "undisturbed": {"held": controls_held, "violated": controls_violated},
         "flaky": tally.is_flaky,
         "holds": {"low": round(tally.share[0], 4), "high": round(tally.share[1], 4)},
         "sampled_s": tally.exact_s,
@@ -221,9 +222,10 @@ def _recovery_to_json(name: str, tally: Tally) -> dict[str, Any]:
     }
     if comparison is None:
         return entry
+    _, baseline_trials = comparison.trials
     baseline_fields = {
         "before_s": _rounded_or_none(comparison.before_s),
-        "before_trials": comparison.trials[1],
+        "before_trials": baseline_trials,
     }
     return {**entry, **baseline_fields, "chance": round(comparison.chance, 4), "slower": comparison.is_slower}
 

@@ -14,7 +14,7 @@ class AlertDeduplicator:
 
     def __init__(self, heard: EventCallback) -> None:
         self._on_event = heard
-        self._unhealthy = self._steady = False
+        self._previous_was_unhealthy = self._reached_steady = False
         self._deferred: list[Event] = []
 
     def __call__(self, event: Event) -> None:
@@ -23,11 +23,13 @@ class AlertDeduplicator:
         If the previous trial never reached the steady state, events are withheld until this one does. Those
         still withheld at ``exit`` are dropped.
         """
-        self._steady |= event["event"] == "steady"
+        self._reached_steady |= event["event"] == "steady"
         self._deferred.append(event)
-        if self._steady or not self._unhealthy:
+        if self._reached_steady or not self._previous_was_unhealthy:
             for deferred_event in self._deferred:
                 self._on_event(deferred_event)
             self._deferred = []
         if event["event"] == "exit":
-            self._unhealthy, self._steady, self._deferred = not self._steady, False, []
+            self._previous_was_unhealthy = not self._reached_steady
+            self._reached_steady = False
+            self._deferred = []

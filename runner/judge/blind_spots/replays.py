@@ -36,9 +36,8 @@ class Replays:
         )
         self._scenario, self._budget = scenario, budget
         self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
-        nodes = tuple(
-            map(node_of, next((event.get("nodes", ()) for event in events if event["event"] == "run"), ()))
-        )
+        node_entries = next((event.get("nodes", ()) for event in events if event["event"] == "run"), ())
+        nodes = tuple(map(node_of, node_entries))
         self.layers = Layers(nodes, declarations(scenario.network))
 
     def plant(

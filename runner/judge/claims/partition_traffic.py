@@ -28,19 +28,19 @@ class PartitionTraffic:
     """Accumulator of ordered samples, each a list of ``[a, b, connection, bytes acknowledged]``."""
 
     def __init__(self) -> None:
-        self._since: float | None = None
-        self._last: dict[Key, int] = {}
-        self._moved: set[Key] = set()
+        self._first_sample_at: float | None = None
+        self._last_acked_bytes: dict[Key, int] = {}
+        self._carried_data: set[Key] = set()
         self._idle: set[Key] = set()
         self._connected_before: set[tuple[str, str]] = set()
         """The node pairs that had a connection in any sample before the last."""
-        self._unix: set[tuple[str, str]] = set()
-        self._together: set[tuple[str, str]] = set()
+        self._unix_socket_pairs: set[tuple[str, str]] = set()
+        self._same_namespace_pairs: set[tuple[str, str]] = set()
 
     @property
     def is_empty(self) -> bool:
         """Whether no sample has been recorded."""
-        return self._since is None
+        return self._first_sample_at is None
 
     def record(
         self,
@@ -54,25 +54,31 @@ class PartitionTraffic:
         ``unix`` lists node pairs connected by a Unix socket, and ``together`` those that share a network
         namespace.
         """
-        self._connected_before |= {(a, b) for a, b, _ in self._last}
-        self._unix |= {(a, b) for a, b in unix}
-        self._together |= {(a, b) for a, b in together}
+        self._connected_before |= {(a, b) for a, b, _ in self._last_acked_bytes}
+        self._unix_socket_pairs |= {(a, b) for a, b in unix}
+        self._same_namespace_pairs |= {(a, b) for a, b in together}
         acked_bytes = {(a, b, str(key)): acked for a, b, key, acked in streams}
-        # A connection carried data if its acknowledged bytes grew since the previous sample.
-        for key in acked_bytes.keys() & self._last.keys():
-            (self._moved if acked_bytes[key] > self._last[key] else self._idle).add(key)
-        self._last = acked_bytes
-        self._since = at if self._since is None else self._since
-        self._until = at
+        for key in acked_bytes.keys() & self._last_acked_bytes.keys():
+            if acked_bytes[key] > self._last_acked_bytes[key]:
+                self._carried_data.add(key)
+            else:
+                self._idle.add(key)
+        self._last_acked_bytes = acked_bytes
+        self._first_sample_at = at if self._first_sample_at is None else self._first_sample_at
+        self._last_sample_at = at
 
     def journal_fields(self, through_nat: Sequence[tuple[str, str, str]] = ()) -> dict[str, Any]:
-        """Return the pairs with traffic or a bypass, and the count of idle connections."""
+        """Return the pairs with traffic (``moved``) or a bypass (``beyond``), and the idle connection count.
+
+        ``through_nat`` lists further bypasses, each as two nodes and a reason.
+        """
+        bypasses = [*self._bypasses(), *through_nat]
         return {
-            "moved": sorted({(a, b) for a, b, _ in self._moved}),
-            "idle": len(self._idle - self._moved),
-            **({"beyond": beyond} if (beyond := [*self._bypasses(), *through_nat]) else {}),
-            "from": self._since,
-            "to": self._until,
+            "moved": sorted({(a, b) for a, b, _ in self._carried_data}),
+            "idle": len(self._idle - self._carried_data),
+            **({"beyond": bypasses} if bypasses else {}),
+            "from": self._first_sample_at,
+            "to": self._last_sample_at,
         }
 
     def _bypasses(self) -> list[tuple[str, str, str]]:
@@ -81,7 +87,9 @@ class PartitionTraffic:
         In a shared network namespace, a packet may use any local address. Only a stalled connection shows
         that the partition affects the nodes themselves.
         """
-        never_connected = {(a, b) for a, b in self._together if not {(a, b), (b, a)} & self._connected_before}
-        return [(a, b, UNIX) for a, b in sorted(self._unix)] + [
-            (a, b, SHARED_NAMESPACE) for a, b in sorted(never_connected - self._unix)
+        never_connected = {
+            (a, b) for a, b in self._same_namespace_pairs if not {(a, b), (b, a)} & self._connected_before
+        }
+        return [(a, b, UNIX) for a, b in sorted(self._unix_socket_pairs)] + [
+            (a, b, SHARED_NAMESPACE) for a, b in sorted(never_connected - self._unix_socket_pairs)
         ]

@@ -116,8 +116,12 @@ class DeployedDriver:
     def container_events(
         self, *, final: bool = False, is_abandoned: Callable[[], bool] = bool
     ) -> list[dict[str, Any]]:
-        """Return the new events about containers that are not nodes; ``final`` waits for the last ones."""
-        if final and self._record is not None:
+        """Return the new events about containers that are not nodes; ``final`` waits for the last ones.
+
+        That wait is cut short once ``is_abandoned`` returns True. The default, ``bool``, returns False.
+        """
+        is_deployed = self._record is not None
+        if final and is_deployed:
             self._backend.is_abandoned = is_abandoned
             try:
                 self._backend.sync_ledger()

@@ -54,6 +54,7 @@ class NodeTraffic:
         )
         streams = [*table.streams(pairs), *table.relayed(pairs)]
         streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
+        # A connection may be listed in either direction. Its sender is the end whose packets are cut.
         senders = {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
         errors = []
         slice_end = monotonic() + SLICE_S
@@ -112,8 +113,8 @@ class NodeTraffic:
                 counters[node.name] = UdpCounters(
                     f"_sent{self._tables_created}", nft.HOOK_POSTROUTING, _selectors(attempts=bool(ports))
                 )
-        versions = {6 if ":" in address else 4 for address in (node.address, *node.others)}
-        flows = [decode(flow) for version in versions for flow, _ in counters[node.name].read(version)]
+        ip_versions = {6 if ":" in address else 4 for address in (node.address, *node.others)}
+        flows = [decode(flow) for version in ip_versions for flow, _ in counters[node.name].read(version)]
         own_addresses = _packed_addresses(node)
         if not flows:
             return
@@ -124,13 +125,17 @@ class NodeTraffic:
             blocked_local_ports, blocked_peer_ports = (
                 numbers(self._nodes.ports_of(other.name), blocked or ()) for other in (node, peer)
             )
-            for source, target, source_port, port in flows:
+            for source, target, source_port, target_port in flows:
                 if source not in own_addresses or target not in peer_addresses:
                     continue
-                is_cut = blocked is None or source_port in blocked_local_ports or port in blocked_peer_ports
+                is_cut = (
+                    blocked is None or source_port in blocked_local_ports or target_port in blocked_peer_ports
+                )
                 if not is_cut:
                     continue
-                if self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(peer, port):
+                if self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(
+                    peer, target_port
+                ):
                     continue
                 yield node.name, peer.name
                 break
@@ -164,6 +169,7 @@ def _selectors(*, attempts: bool) -> list[list[bytes]]:
         return [*protocol(socket.IPPROTO_TCP), *is_set]
 
     udp = protocol(socket.IPPROTO_UDP)
+    # The kernel's SYNs always have TCP options, whereas a probe's SYN has none.
     handshake = [*tcp_flag(_SYN), nft.load_transport(12, 1, register), nft.differs(register, _NO_TCP_OPTIONS)]
     return [
         # A datagram whose payload, which follows the 8-byte header, does not start with the probe prefix.

@@ -59,7 +59,7 @@ class Commands:
         slice_end = monotonic() + SLICE_S
         while self._waiting:
             run = self._waiting.popleft()
-            if run.done is not None:
+            if run.done is not None:  # cancelling a command clears its ``done`` callback
                 run.start()
             if monotonic() >= slice_end:
                 yield None
@@ -244,9 +244,9 @@ def new_pid_namespace() -> Iterator[None]:
 @contextlib.contextmanager
 def default_file_limit() -> Iterator[None]:
     """Lower the open-file limit to the usual default for programs started within this context."""
-    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILE_LIMIT, limits[0]), limits[1]))
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILE_LIMIT, soft_limit), hard_limit))
     try:
         yield
     finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))

@@ -51,7 +51,8 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
                     f"{error} is missing" if isinstance(error, KeyError) else "a field has the wrong type"
                 )
                 raise Missing(f"{title(manifest)} is malformed: {detail}") from None
-            for image in unresolved:
+            if unresolved:
+                image = unresolved[0]
                 raise Missing(
                     f"{title(manifest)} has the image '{image}': write ${{NAME}}, and set it in 'env'"
                 )
