@@ -103,6 +103,7 @@ def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tup
         return math.nan, math.nan, 0.0
     # ``below / 2**n`` is the probability that the true median is less than ``ordered[rank]``.
     rank, below = 0, 1
+    # Narrow the interval while its two tails together stay within the allowed error probability.
     while 2 * (next_below := below + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
         rank, below = rank + 1, next_below
     return ordered[rank], ordered[n - 1 - rank], max(1 - 2 * below / 2**n, 0.0)

@@ -107,5 +107,5 @@ def read(campaign: Path) -> tuple[list[Attempt], list[str]]:
 def from_legacy_result(sequence: int, result: Result) -> Attempt:
     """Return a record for a trial that an earlier version listed in ``gate.json`` or ``sweep.json``."""
     ending = TrialExit(result.exit_code, result.outcome, "; ".join(result.reasons[:1]), broken=result.broken)
-    flags = result.unhealthy, result.left_unhealthy
-    return Attempt(sequence, result.trial, result.run, ending=ending, imported=flags)
+    health_flags = result.unhealthy, result.left_unhealthy
+    return Attempt(sequence, result.trial, result.run, ending=ending, imported=health_flags)

@@ -147,6 +147,7 @@ def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
         for line in journal:
             if _CONTAINER_OR_STEADY.search(line, 0, 120):  # the event's name is near the start of its line
                 events.append(json.loads(line))
+                # Only the ``steady`` event has ``zero``, the timeline's origin on the run's clock.
                 timeline_start = events[-1].get("zero", timeline_start)
     return unexcused(container_failures(events, deploy, timeline_start))
 
@@ -161,14 +162,9 @@ def _verdict(directory: RunDirectory) -> Verdict:
     """Read the verdict; without one, a violation in the journal still counts. Raises OSError, ValueError."""
     try:
         verdict = Verdict.from_json(read_json(directory.verdict))
-        times = [
-            verdict.sampled_s,
-            *(
-                seconds
-                for expectation in verdict.expectations
-                for seconds in (expectation.recovery_s, expectation.within_s)
-            ),
-        ]
+        times = [verdict.sampled_s]
+        for expectation in verdict.expectations:
+            times += [expectation.recovery_s, expectation.within_s]
         if verdict.verdict not in get_args(Outcome) or not all(
             isinstance(seconds, int | float | None) for seconds in times
         ):

@@ -91,7 +91,8 @@ def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
     from runner.reports.jepsen_history import jepsen_history
 
     try:
-        workloads = index_of(Reader(run / "journal.jsonl"))[0].loads.values()
+        index, _ = index_of(Reader(run / "journal.jsonl"))
+        workloads = index.loads.values()
     except JournalError as error:
         console.fail(clean(str(error)))
     operations = [

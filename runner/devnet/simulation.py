@@ -270,7 +270,7 @@ class Simulation:
         heapq.heappush(self._heap, (max(t, self.t), next(self._order), action))
 
     def _schedule_tick(self, machine: Machine, t: float) -> None:
-        """Schedule a node's next tick, superseding earlier ones. ``life`` is its incarnation number."""
+        """Schedule a node's next tick, superseding earlier ones. A kill or restart cancels it."""
         machine.next_tick = t
         incarnation = machine.incarnation
         self._schedule(t, lambda: self._tick(machine, incarnation, t))
@@ -382,6 +382,7 @@ class Simulation:
 
     def _complete_dial(self, machine: Machine, wire: Wire, incarnation: int) -> None:
         """Let a dial reach its peer: connect both ends, or refuse it if the peer is down."""
+        # Side 0 of a wire is the dialing node, and side 1 its peer.
         link = wire.link[0]
         if link is None or machine.incarnation != incarnation or self._severed(wire):
             return  # the attempt was abandoned or blocked; a blocked dial times out

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 
 from pydantic import BaseModel
 
@@ -96,11 +97,11 @@ def _format_value(value: object) -> str:
 def describe_ranges(fault: Fault) -> list[str]:
     """Describe the per-target random ranges, before targets are chosen: ``offset -2s..+2s``."""
     ranges = [(name, value) for name, value in fault if isinstance(value, Range)]
-    return [
-        f"{name} "
-        + "..".join(dict.fromkeys(_format_random_value(name, end) for end in (value.low, value.high)))
-        for name, value in ranges
-    ]
+    parts = []
+    for name, bounds in ranges:
+        low, high = _format_random_value(name, bounds.low), _format_random_value(name, bounds.high)
+        parts.append(f"{name} {low}" if low == high else f"{name} {low}..{high}")
+    return parts
 
 
 def describe_random_values(chosen: Chosen) -> list[str]:
@@ -109,14 +110,11 @@ def describe_random_values(chosen: Chosen) -> list[str]:
     for name, values in chosen.draws.items():
         texts = {node: _format_random_value(name, value) for node, value in values.items()}
         distinct = set(texts.values())
-        parts.append(
-            f"{name} "
-            + (
-                distinct.pop()
-                if len(distinct) == 1
-                else ", ".join(f"{node} {text}" for node, text in texts.items())
-            )
-        )
+        if len(distinct) == 1:
+            summary = distinct.pop()
+        else:
+            summary = ", ".join(f"{node} {text}" for node, text in texts.items())
+        parts.append(f"{name} {summary}")
     return parts
 
 
@@ -193,7 +191,7 @@ def describe_duration(occurrence: PlannedOccurrence) -> str:
         )
     if occurrence.end_s == occurrence.start_s and not occurrence.pending:
         return f"at {format_time(occurrence.start_s)}"
-    if occurrence.pending:
+    if occurrence.pending:  # the batches of a rolling fault that have not started
         pending_count = sum(map(len, occurrence.pending))
         return f"from {format_time(occurrence.start_s)}, then {pending_count} more one after another"
     if occurrence.end_s is None:
@@ -233,16 +231,8 @@ def describe_modifiers(step: Step) -> list[str]:
 
 def format_sizes(members: Sequence[frozenset[str]], size_of: Callable[[frozenset[str]], int] = len) -> str:
     """Format component sizes, collapsing repeats: ``5, 4`` or ``96, 4×1`` (four single nodes)."""
-    # Each run is [size, number of consecutive components of that size].
-    runs: list[list[int]] = []
-    for component in members:
-        if runs and runs[-1][0] == size_of(component):
-            runs[-1][1] += 1
-        else:
-            runs.append([size_of(component), 1])
-    return (
-        ", ".join(
-            f"{repeats}×{size}" if repeats > 2 else ", ".join([str(size)] * repeats) for size, repeats in runs
-        )
-        or "none"
-    )
+    parts: list[str] = []
+    for size, same_size in groupby(members, key=size_of):
+        repeats = len(list(same_size))
+        parts += [f"{repeats}×{size}"] if repeats > 2 else [str(size)] * repeats
+    return ", ".join(parts) or "none"

@@ -127,7 +127,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
         ),
         gaps=(
             *_failed_controls(load, history),
-            *_unshared(load, succeeded),
+            *_unshared_store_gaps(load, succeeded),
             *_silences(load, succeeded, view, read_times, recovering),
         ),
         caveats=tuple(caveats),
@@ -140,8 +140,12 @@ def _describe(anomaly: Anomaly, view: View) -> str:
     """Describe an anomaly with its operations and their times, abbreviating a long list in the middle."""
 
     def interval(operation: Operation) -> str:
-        end = f"to {operation.end - view.zero:.3f} s" if operation.outcome == OK else "s on"
-        return f" from {operation.start - view.zero:.3f} {end}" if operation.start > -inf else ""
+        if operation.start == -inf:
+            return ""
+        start_s = operation.start - view.zero  # since the start of the timeline
+        if operation.outcome == OK:
+            return f" from {start_s:.3f} to {operation.end - view.zero:.3f} s"
+        return f" from {start_s:.3f} s on"
 
     texts = [operation.describe() + interval(operation) for operation in anomaly.operations]
     if len(texts) > LISTED:
@@ -163,12 +167,13 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
     elif operation := needless_rejection(history.operations):
         text = f"key {operation.key} had the expected value, but {operation.describe()}"
         yield Gap(text, "check whether the store rejects on contention; if it does not, this is a defect")
+    # Two hosts' clocks can be off in opposite directions, which doubles the error.
     if 2 * history.clock_error_s > RESOLUTION_S:
         text = f"the hosts' clocks are only known to agree within {2 * history.clock_error_s:.1f} s"
         yield Gap(text, "run Seatrial closer to the hosts, or limit 'to' to the nodes of one host")
 
 
-def _unshared(load: WorkloadHistory, succeeded: list[Operation]) -> Iterator[Gap]:
+def _unshared_store_gaps(load: WorkloadHistory, succeeded: list[Operation]) -> Iterator[Gap]:
     """Yield a gap for each node whose reads never returned another node's write.
 
     If responses are slow enough, all operations overlap, and even separate stores are linearizable.
@@ -178,7 +183,8 @@ def _unshared(load: WorkloadHistory, succeeded: list[Operation]) -> Iterator[Gap
     for operation in succeeded:
         # A written value encodes its origin as (stream number, request number). Each stream goes to one node.
         if operation.kind == READ and (source := origin(operation.value or "")):
-            sources[operation.node].append(load.nodes.get(source[0]))
+            stream_number, _ = source
+            sources[operation.node].append(load.nodes.get(stream_number))
     for node, node_sources in sources.items():
         if writers - {node} and len(node_sources) >= ENOUGH_READS and set(node_sources) == {node}:
             remedy = "check that the nodes share one store; if responses are slow, lower the 'rate'"
@@ -210,10 +216,8 @@ def _silences(
             reads = times[bisect_left(times, start) : bisect_right(times, end)]
             for since, until in pairwise([start, *reads, end]):
                 # Only the time from the first to the last successful write between two reads counts.
-                first_write, last_write = (
-                    bisect_left(write_times, since),
-                    bisect_right(write_times, until) - 1,
-                )
+                first_write = bisect_left(write_times, since)
+                last_write = bisect_right(write_times, until) - 1
                 if (
                     first_write < last_write
                     and write_times[last_write] - write_times[first_write] > allowed_s

@@ -72,12 +72,9 @@ def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> s
         lines += ["", *_markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
     footnotes = notes(summary, quantities=quantities)
     footnotes += [f"skipped: {entry['path']}: {entry['why']}" for entry in summary["unread"]]
-    return (
-        "\n".join(
-            [*lines, *([""] if footnotes else []), *(f"- {escape_markdown(note)}" for note in footnotes)]
-        )
-        + "\n"
-    )
+    if footnotes:
+        lines += ["", *(f"- {escape_markdown(note)}" for note in footnotes)]
+    return "\n".join(lines) + "\n"
 
 
 def _markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> list[str]:
@@ -116,8 +113,10 @@ def label(group: Mapping[str, Any], shown: Sequence[str], *, alone: bool) -> str
     ``alone`` means that there is only one scenario, which is then named only if there are no values.
     """
     values = [f"{name}={group['values'].get(name) or '–'}" for name in shown if name in group["values"]]
-    parts = [*([] if alone and values else [group["scenario"]]), *values]
-    return clean(" ".join([*parts, *(["undisturbed"] if group["undisturbed"] else [])]))
+    parts = values if alone and values else [group["scenario"], *values]
+    if group["undisturbed"]:
+        parts.append("undisturbed")
+    return clean(" ".join(parts))
 
 
 def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:

@@ -74,10 +74,9 @@ def was_used_within(folder: StateFolder, within: str) -> bool:
     records = [*folder.rows(UNDONE), *read_open(folder.path)]
     holder = folder.holder() or {}
     # A record's ``of`` describes its run. Among lock holders, only an agent has ``since``.
-    holders = [
-        *(record["of"] for record in records if record.get("of")),
-        *([holder] if holder.get("since") else []),
-    ]
+    holders = [record["of"] for record in records if record.get("of")]
+    if holder.get("since"):
+        holders.append(holder)
     return bool(holders) and is_owned_within(holders[-1].get("owner"), within)
 
 

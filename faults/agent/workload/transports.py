@@ -42,7 +42,7 @@ class Transport(Protocol):
 
 @dataclass(frozen=True)
 class TransportFactory:
-    """Transport factory. ``max_response_bytes`` is the connection limit of each transport."""
+    """Transport factory. Despite its name, ``max_response_bytes`` limits the connections per transport."""
 
     loop: MonitorLoop
     nodes: WatchedNodes
@@ -84,7 +84,8 @@ class HttpTransport:
         ``finding`` means that the requests are lookups.
         """
         node = str(described["node"])
-        template = Template(node, described, len(key_text(factory.prefix, (0, 0))), factory.words)
+        key_length = len(key_text(factory.prefix, (0, 0)))
+        template = Template(node, described, key_length, factory.words)
         classify, fill = ResponseClassifier(described, finding).judge, factory.fill
 
         def on_response(key: Key, at: float, status: int, body: bytes) -> None:

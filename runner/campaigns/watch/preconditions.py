@@ -12,7 +12,7 @@ from runner.scenario.model import Scenario
 def watched_network(series: Sequence[Series], scenarios: dict[str, Scenario]) -> str:
     """Return the existing network that all series share; each must define a steady state."""
     for entry in series:
-        if not entry.shares:
+        if not entry.shares:  # ``shares`` identifies the existing network that its trials use
             raise SetupError(
                 f"{entry.name} starts its own network, but 'watch' needs an existing network: "
                 "pass --network FILE, or use 'seatrial gate'"

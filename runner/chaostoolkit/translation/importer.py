@@ -318,16 +318,16 @@ def _render(state: _Import) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _validate(text: str, file: str, complete: bool) -> None:
+def _validate(text: str, file: str, has_network: bool) -> None:
     """Raise ExperimentError if the scenario is invalid; ``PLACEHOLDER_NETWORK`` fills a missing network."""
-    if not complete:
+    if not has_network:
         text += "\n".join(yaml_writer.lines("network", PLACEHOLDER_NETWORK)) + "\n"
     problems = load(text.encode(), file=file).problems
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         line = text.splitlines()[problems[0].line - 1].strip() if problems[0].line else ""
         message = re.sub(r"\s+", " ", problems[0].message)
-        message += "" if complete else " (define the nodes with --network FILE)"
+        message += "" if has_network else " (define the nodes with --network FILE)"
         raise ExperimentError(
             f"cannot convert the experiment to a scenario: {message}{more}{f', in: {line}' if line else ''}"
         )

@@ -280,7 +280,7 @@ class TimelineRequests:
         """
         live = self._live
         requested_at = live.clock.now()
-        if live.clock.zero is None:
+        if live.clock.zero is None:  # the timeline has not started
 
             def try_reply() -> bool:
                 self._refuse_if_over()
@@ -406,6 +406,7 @@ class TimelineRequests:
                 scenario, added_expectations, skipped=bool(message.get("skipped"))
             )
             if failure_reasons and not interrupt_reason:
+                # Journal the failures as an unmet trigger, so that the judge takes them into account.
                 emit(live.write, TriggerEvent, step="", when=failure_reasons, met=False)
         if interrupt_reason:
             live.end("interrupt", interrupt_reason)

@@ -52,7 +52,10 @@ class Measurements:
 
     @property
     def busy(self) -> bool:
-        """Whether a measurement is running or scheduled."""
+        """Whether a measurement is running or scheduled.
+
+        Quick jobs never count, and jobs that survive phase changes count only once the run is ending.
+        """
         return (
             bool(self._phase_jobs) or self._background.busy or (self._ending and bool(self._persistent_jobs))
         )
@@ -65,18 +68,12 @@ class Measurements:
     def run_due(self) -> None:
         """Run the jobs that are due, and deliver background results."""
         now = self.timeline()
-        # Each entry is (due time, job).
-        due = [
-            entry
-            for jobs in (self._quick_jobs, self._persistent_jobs, self._phase_jobs)
-            for entry in jobs
-            if entry[0] <= now
-        ]
+        queues = (self._quick_jobs, self._persistent_jobs, self._phase_jobs)
+        due_jobs = [job for queue in queues for due_s, job in queue if due_s <= now]
         self._quick_jobs, self._persistent_jobs, self._phase_jobs = (
-            [entry for entry in jobs if entry[0] > now]
-            for jobs in (self._quick_jobs, self._persistent_jobs, self._phase_jobs)
+            [(due_s, job) for due_s, job in queue if due_s > now] for queue in queues
         )
-        for _, job in due:
+        for job in due_jobs:
             try:
                 job()
             except LinkError as error:
@@ -105,8 +102,9 @@ class Measurements:
         self._baseline_scheduled |= {occurrence.name for occurrence in new_occurrences}
         for occurrence in plan.occurrences:
             for kind in self._kinds:
-                kind.foresee(occurrence)
+                kind.foresee(occurrence)  # a kind may schedule its own jobs, as for connection resets
         if new_occurrences:
+            # A job scheduled with ``ahead`` survives phase changes.
             self.ahead(max(0.0, self.timeline()), lambda: self._measure_baselines(plan, new_occurrences))
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
@@ -135,7 +133,7 @@ class Measurements:
         healed = self._ending and not change.model.describe()
         self._phase_jobs = []
         # Of the previous phase's jobs, keep only the quick ones that are almost due.
-        self._quick_jobs = [entry for entry in self._quick_jobs if entry[0] <= now + BEFORE_END_S]
+        self._quick_jobs = [(due_s, job) for due_s, job in self._quick_jobs if due_s <= now + BEFORE_END_S]
         phase = Phase(plan, change, now, next_s, until, healed)
         for kind in self._kinds:
             kind.begun(phase)
@@ -169,7 +167,10 @@ class Measurements:
     def ask(
         self, do: str, then: Callable[[Any], None], *, otherwise: Job = lambda: None, **fields: Any
     ) -> None:
-        """Send a request to the agents in the background."""
+        """Send the request named ``do`` to the agents in the background.
+
+        ``then`` receives the response. If there is none, ``otherwise`` is called.
+        """
         self._background.ask(do, then, otherwise=otherwise, **fields)
 
     def missed(self, why: str) -> None:

@@ -159,11 +159,14 @@ def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> lis
     """Return the queries, plus on-demand copies of those that read a watched fact by height."""
     # A query has only one request in flight, which comparisons between nodes need, so re-reads use a copy.
     polled = [query for query in queries if query.is_by_height and not query.on_demand]
+    # An observer's ``points`` are its block facts, whose values are (height, hash).
     copies = [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
     # To measure reorg depths, one query by height is copied so that several heights are read at once.
-    traced = [query for query in polled if query.observer.points & watched.reorgs and not query.spec.command]
-    if traced:
-        copies += [replace(traced[0], on_demand=True, batched=True)] * BATCH_SIZE
+    reorg_queries = [
+        query for query in polled if query.observer.points & watched.reorgs and not query.spec.command
+    ]
+    if reorg_queries:
+        copies += [replace(reorg_queries[0], on_demand=True, batched=True)] * BATCH_SIZE
     return queries + copies
 
 
@@ -172,7 +175,8 @@ def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
     request = json.dumps([observer.path, dict(observer.request)], default=str)
     if QUERIED_HEIGHT not in request:
         return None, False
-    return next((fact for fact in spec.facts if fact in observer.points), None), HEX in request
+    block_facts = (fact for fact in spec.facts if fact in observer.points)
+    return next(block_facts, None), HEX in request
 
 
 def sampling_interval_s(queries: Queries) -> float:
@@ -265,6 +269,7 @@ def observer_of(spec: Observe, group: Group) -> Observer:
         return grpc_method(spec.grpc, spec.params, spec.messages, port or 80, spec.facts)
     if spec.rpc is not None:
         return http_json.rpc(spec.rpc, spec.params, port or 80, spec.facts, path=spec.http or "/")
+    # ``sent`` has the POST body as its only item, or is empty if there is no body.
     return http_json.http(
         spec.http or "/", port or 80, spec.facts, {"post": spec.sent[0]} if spec.sent else {}
     )

@@ -32,7 +32,7 @@ BUSY = 0.5
 """The CPU pressure above which the load generator's host may distort the median latency."""
 SLACK_S = 2.0
 """Tolerance for host clock offsets, which are measured only periodically."""
-_codes = Codes()
+_code_by_latency = Codes()
 
 
 def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
@@ -55,7 +55,9 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
         bool(event.get("counts", scans_blocks)),
         str(event.get("about") or ""),
         has_final_audit=bool(event.get("audits")),
-        controls={name: Controls(name in event.get("values", ())) for name in ("find", "read")},
+        controls={
+            name: Controls(compares_values=name in event.get("values", ())) for name in ("find", "read")
+        },
         reads=Reads(
             tuple(event.get("read_at") or ()),
             max(1, int(event.get("fanout", 1))),
@@ -80,12 +82,15 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
             stream.late.append((stream.last_report_at, t, late_s))
         if float(event.get("busy") or 0.0) > BUSY:
             since = stream.last_report_at
-            if stream.busy and stream.busy[-1][1] == since:  # Merge adjacent periods to save memory.
-                since, _ = stream.busy.pop()
+            if stream.busy:
+                _, previous_end = stream.busy[-1]
+                if previous_end == since:  # Merge adjacent periods to save memory.
+                    since, _ = stream.busy.pop()
             stream.busy.append((since, t))
         stream.last_report_at = t
         check_due(stream, int(report["sent"]) - 1, t)
         stream.sent = max(stream.sent, int(report["sent"]))
+        # Reserve one byte for each new request's outcome code.
         stream.outcomes.extend(bytes(max(stream.sent - len(stream.outcomes), 0)))
         _acknowledge(load, stream, report.get("acked") or "", report.get("ms") or ())
         if report.get("refused") or report.get("unknown"):
@@ -129,7 +134,8 @@ def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Se
             raise ValueError(
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )
-        _store_outcomes(stream, first, bytes(map(_codes.__getitem__, latencies)))
+        _store_outcomes(stream, first, bytes(map(_code_by_latency.__getitem__, latencies)))
+        # Mark the time slots in which the node served requests.
         stream.serve(load.started_at, first, latencies)
         stream.acknowledged.add(first, last)
         offset += count
@@ -181,7 +187,10 @@ def excuse(
     life: Iterable[LifeEvent] = (),
     ready_times: Mapping[str, Sequence[float]] | None = None,
 ) -> None:
-    """Record the intervals in which nodes need not serve reads."""
+    """Record the intervals in which nodes need not serve reads, because of a fault or a slow start.
+
+    ``line`` is the network model over time, and ``life`` has the nodes' lifecycle events.
+    """
     if any(load.reads.readers or load.register for load in loads.values()):
         excused = excused_intervals(line, header)
         for node, span in slow_starts(header, life, ready_times or {}):
@@ -192,5 +201,5 @@ def excuse(
 def record_baseline_period(
     loads: WorkloadHistories, occurrences: Iterable[Occurrence], begun: float | None
 ) -> None:
-    """Store the fault-free period, from ``begun`` to the start of the first fault."""
+    """Store the fault-free period, from the start of observation (``begun``) to the first fault."""
     loads.fault_free = begun or -inf, min((occurrence.start for occurrence in occurrences), default=inf)

@@ -110,9 +110,7 @@ def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
 def faulted_disks(plan: Plan) -> dict[str, bool]:
     """Map each node whose disk a step fills, throttles or powers off to whether it needs a block device.
 
-    An open step may target any node.
-
-    Only filling a disk works without a block device.
+    A step that is not scheduled yet may target any node. Only filling a disk works without a block device.
     """
     disks: dict[str, bool] = {}
     for step in plan.scenario.timeline:
@@ -131,7 +129,7 @@ def intercepted_nodes(plan: Plan) -> frozenset[str]:
 
 
 def _possible_targets(plan: Plan, step: str) -> set[str]:
-    """Return the nodes that a step targets; all nodes if it is still open."""
+    """Return the nodes that a step targets; all nodes if it is not scheduled yet (open)."""
     if step in plan.open_steps:
         return {node.name for node in plan.nodes}
     return {
@@ -149,11 +147,9 @@ def last_fault_end_s(plan: Plan) -> float | None:
     """
     ends = [occurrence.end_s for occurrence in plan.occurrences]
     known_ends = [end for end in ends if end is not None]
-    return (
-        max(known_ends)
-        if known_ends == ends and known_ends and not (plan.open_steps or plan.baseline_links)
-        else None
-    )
+    if None in ends or plan.open_steps or plan.baseline_links:
+        return None
+    return max(known_ends, default=None)
 
 
 def _fault_requirements(fault: Fault) -> Iterator[str]:

@@ -68,6 +68,7 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
 
 def _missing_backups(plan: Plan) -> Iterator[str]:
     """Warn about nodes that are restored before any backup."""
+    # An open step is not scheduled yet, so its backup may precede any restore.
     if any("backup" in plan.steps[name].fault.claims() for name in plan.open_steps):
         return
     saved: set[str] = set()
@@ -86,7 +87,7 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
         {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
     for occurrence in plan.occurrences:
-        # An activity's effect is not modeled.
+        # ``beside`` marks an activity, whose effect is not modeled.
         if occurrence.fault.beside:
             continue
         if occurrence.fault.timed and any(span.start_s == span.end_s for span in occurrence.spans):
@@ -126,9 +127,9 @@ def _no_op_upgrade(plan: Plan, occurrence: PlannedOccurrence) -> str:
     if "version" not in occurrence.fault.claims():
         return ""
     initial = {member: group.version for group in plan.scenario.network.groups for member in group.members}
-    versions = occurrence.fault.effect(
-        healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
-    ).on_nodes(Version)
+    before = healthy_model(plan, occurrence.start_s)
+    upgraded = occurrence.fault.effect(before, Hit(occurrence.chosen, 0.0))
+    versions = upgraded.on_nodes(Version)
     is_unchanged = versions and all(initial.get(node) == version.name for node, version in versions.items())
     return "its targets already run that version" if is_unchanged else ""
 
@@ -260,6 +261,7 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
             for occurrence in plan.index.within(window.opens_s, window.closes_s):
                 if {occurrence.step, occurrence.name} & set(expectation.despite):
                     continue
+                # A Chaos Toolkit probe only observes, so it does not delay recovery.
                 if (occurrence.fault.toolkit_activity() or {}).get("type") == "probe":
                     continue
                 if (
@@ -419,6 +421,7 @@ def _running_targets(
     if not isinstance(predicate, Targets):
         return tuple(node for node in phase.model.nodes if node in running)
     at = occurrence.start_s if occurrence else phase.start_s
+    # ``hits`` resolves a step name in a selector to the targets of that step.
     pool = Pool(
         plan.nodes, Random(0), plan.scenario.network.quorum, hits=StepTargets(plan.steps, plan.index, "", at)
     )

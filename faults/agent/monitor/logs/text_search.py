@@ -45,7 +45,7 @@ def search_log(path: str, text: str, start: int) -> Task[dict[str, Any]]:
             # An unterminated last line is searched again next time.
             start += len(lines) if is_terminated else 0
             if monotonic() >= slice_end:
-                yield None
+                yield None  # the time slice is over, so let the event loop run
                 slice_end = monotonic() + SLICE_S
     return {"found": False, "read": start, "last": _last_line(paths)}
 

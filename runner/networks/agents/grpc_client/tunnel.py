@@ -49,7 +49,8 @@ class Tunnel:
             while True:
                 peer, _ = listener.accept()
                 # Another user must not reach the node with the scenario's client certificate.
-                pid, _, _ = struct.unpack("3i", peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+                credentials = peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
+                pid, _uid, _gid = struct.unpack("3i", credentials)
                 if pid == os.getpid():
                     peer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _SEND_TIMEOUT)
                     self._sock = peer
@@ -68,7 +69,7 @@ class Tunnel:
                 except LinkError as error:
                     names_tls_setting = "'tls." in str(error)
                     self.close(f"TLS: {error}" if names_tls_setting else RELAY_LATE)
-                # Add this request's duration to the total time spent waiting for the agent.
+                # Save the total time spent waiting for the agent: the property ``link_s`` adds this request.
                 self._link_s = self.link_s
                 self._sending_since = None
                 first_request_fields = {}

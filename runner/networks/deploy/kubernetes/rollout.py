@@ -151,7 +151,10 @@ class Rollout:
             if not (waiting := pending(self._pods)):
                 return ""
             self._report_first_cause(causes)
-            return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
+            if causes:
+                return causes[0]
+            warnings = self._warnings()
+            return f"{waiting}; last warning: {warnings[-1]}" if warnings else waiting
 
         with self._marking_node_crashes():
             self._namespace.wait(poll, self._while_waiting)
