@@ -64,7 +64,8 @@ def parse_rate(value: Any) -> Rate:
     if isinstance(value, Rate):
         return value
     if isinstance(value, str) and (match := re.fullmatch(PER, value)):
-        rate = Rate(parse_amount(int(match[1]) if match[1].isdigit() else match[1]), match[2])
+        amount, time_unit = match[1], match[2]
+        rate = Rate(parse_amount(int(amount) if amount.isdigit() else amount), time_unit)
     elif type(value) is int or (isinstance(value, str) and re.fullmatch(WAVE, value)):
         rate = Rate(parse_amount(value))
     else:
@@ -292,6 +293,7 @@ class _ScheduleBuilder:
         leave_wave_size, join_wave_size, join_at_s = waves
         for _ in range(leave_wave_size):
             self._leave(0.0, self._pick_safe_leaver() or self.pool.rng.choice(self.present))
+        # Schedule in time order, because each event changes which nodes can leave or join next.
         if not join_at_s:
             for _ in range(join_wave_size):
                 self._join(0.0)

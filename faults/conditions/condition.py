@@ -99,9 +99,8 @@ def kinds() -> Mapping[str, type[Condition]]:
     import_all("faults.conditions")
     order = {key: position for position, key in enumerate(KEY_ORDER)}
     # The keys in ``KEY_ORDER`` come first, and the others follow alphabetically.
-    return MappingProxyType(
-        dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(KEY_ORDER)), kind[0])))
-    )
+    sorted_keys = sorted(_kinds, key=lambda key: (order.get(key, len(KEY_ORDER)), key))
+    return MappingProxyType({key: _kinds[key] for key in sorted_keys})
 
 
 @cache

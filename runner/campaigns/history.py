@@ -80,7 +80,7 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
     """Read the trials in a gate's or sweep's folder.
 
     ``listed`` are the results in ``gate.json`` or ``sweep.json``. They replace the trial records in folders
-    of earlier versions, which have none.
+    of earlier versions, which have none. ``never`` names the predicates that no trial may violate.
     """
     has_records = (campaign / trial_records.FOLDER).is_dir()
     records, damage = trial_records.read(campaign)
@@ -105,19 +105,26 @@ def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
     """Describe the trials that the campaign's last result lists, but whose records are gone."""
     if not listed or not (campaign / trial_records.FOLDER).is_dir():
         return []
-    recorded_trials = {record.trial for record in trial_records.read(campaign)[0]}
+    records, _problems = trial_records.read(campaign)
+    recorded_trials = {record.trial for record in records}
     return [
         f"the record of {r.trial} ({r.outcome}) is missing" for r in listed if r.trial not in recorded_trials
     ]
 
 
 def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
-    """Read the run folder of a started trial, and check it against the trial's record."""
+    """Read the run folder of a started trial, and check it against the trial's record.
+
+    ``never`` names the predicates that no trial may violate. The result lists the violated ones in
+    ``broken``, and those that were not checked to the end in ``unchecked``.
+    """
     ending = attempt.ending
     folder = campaign / TRIALS / attempt.run
     message = (ending.message if ending else "") or LOST
-    is_inside = attempt.run not in ("", ".", "..") and "/" not in attempt.run and not folder.is_symlink()
-    if is_inside and folder.is_dir():
+    is_inside_campaign = (
+        attempt.run not in ("", ".", "..") and "/" not in attempt.run and not folder.is_symlink()
+    )
+    if is_inside_campaign and folder.is_dir():
         result = read_result(attempt.trial, folder, never=never, message=message)
         result = replace(result, identity=trial_identity.of_run(folder))
     else:
@@ -125,15 +132,16 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     problem = ""
     if ending:  # what the campaign recorded when the trial exited
         problem = _mismatch(attempt, ending, result)
-        # A trial that exited with a verdict had a journal, which may have shown a violation.
-        is_deleted = ending.exit_code == INCONCLUSIVE and not result.ended
+        # A trial that exited with a verdict had a complete journal. If no end of the run is recorded now
+        # (``ended``), the lost events may have shown a violation.
+        journal_is_lost = ending.exit_code == INCONCLUSIVE and not result.ended
         result = replace(
             result,
             outcome="violated" if ending.outcome == "violated" else result.outcome,
             exit_code=ending.exit_code,
             failed_start=result.failed_start or ending.nodes_missing,
-            may_have_crashed=result.may_have_crashed or (is_deleted and "no_crash" in result.unchecked),
-            is_unreadable=result.is_unreadable or is_deleted,
+            may_have_crashed=result.may_have_crashed or (journal_is_lost and "no_crash" in result.unchecked),
+            is_unreadable=result.is_unreadable or journal_is_lost,
             broken=tuple(sorted({*result.broken, *ending.broken})),
         )
     return Entry(attempt, _reclassify_failed_start(attempt, result), problem)
@@ -141,8 +149,9 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
 
 def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
     """Return why a trial's result contradicts its record or cannot be trusted, or an empty string."""
-    # The folder may reveal a violation that the record lacks; any other difference is a mismatch.
-    if ending.outcome == result.outcome or (ending.outcome, result.outcome) == ("inconclusive", "violated"):
+    folder_reveals_violation = ending.outcome == "inconclusive" and result.outcome == "violated"
+    if ending.outcome == result.outcome or folder_reveals_violation:
+        # A conclusive result (``counts``) cannot be trusted if source files were edited during the trial.
         is_edited = ending.edited and result.counts
         return f"{ending.edited[0]} changed while {attempt.trial} ran" if is_edited else ""
     state = f"is now {result.outcome}" if result.run else "is missing"

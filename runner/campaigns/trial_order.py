@@ -26,6 +26,9 @@ def remaining_trials(
     """Return the trials that could still change the decision, in order, excluding ``running``.
 
     With ``whole``, a series that has already passed still gets its remaining trials.
+
+    A result ``counts`` if it is conclusive, and is ``unhealthy`` if the trial found the network unhealthy.
+    An ``undisturbed`` trial is a control trial, without faults.
     """
     inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
     replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())

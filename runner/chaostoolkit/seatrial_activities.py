@@ -19,7 +19,9 @@ def func_of(activity: Any) -> str:
     module = str(provider.get("module", "")) if isinstance(provider, Mapping) else ""
     if provider is None or not module.startswith(f"{MODULES}."):
         return ""
-    return f"{module.removeprefix(f'{MODULES}.')}.{provider.get('func') or ''}".rstrip(".")
+    submodule = module.removeprefix(f"{MODULES}.")
+    function = provider.get("func") or ""  # a control names only its module
+    return f"{submodule}.{function}".rstrip(".")
 
 
 def names(method: Sequence[Any]) -> set[str]:

@@ -48,7 +48,7 @@ class Webhook:
         self._pending_notices: list[Notice] = []
         self._unsent_bodies: list[Body] = []
         self._refused: list[str] = []
-        self._pause_s = rest_s
+        self._rate_limit_delay_s = rest_s
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Post the events' notices and return None. If rate-limited, defer them and return the delay.
@@ -60,7 +60,7 @@ class Webhook:
             self._pending_notices += [notice for event in events for notice in self._notices.of(event)]
             self._last_batch = events
         # Only a new message consults the rate limiter. A retry of unsent payloads does not.
-        if self._pending_notices and not self._unsent_bodies and (rest_s := self._pause_s()) > 0:
+        if self._pending_notices and not self._unsent_bodies and (rest_s := self._rate_limit_delay_s()) > 0:
             return rest_s
         # ``close`` only flushes the pending notices; the webhook stays usable.
         self.close()

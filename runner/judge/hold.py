@@ -94,15 +94,17 @@ class Hold:
 
         It must while the recovery awaits progress, or a failure inside the window may become a relapse.
         """
-        # A failure is followed for up to twice the resolution.
         if self.failing_since is not None and self.failing_since <= closes:
-            return not exceeds_resolution((t - self.failing_since) / 2, self.sample_s)
+            failing_s = t - self.failing_since
+            # Halve the duration to follow a failure for twice as long as it takes to become a relapse.
+            return not exceeds_resolution(failing_s / 2, self.sample_s)
         return self.awaits_progress
 
 
 def met_from(t: float, finding: Finding, measuring_since: float | None) -> float:
-    """Return since when a condition that holds at ``t`` is met. The time to measure a rate is no failure.
+    """Return the time from which a condition that holds at ``t`` counts as met.
 
+    A rate takes time to measure. Its result is backdated, so that this time does not count as a failure.
     ``finding.measured_from`` is the start of the period over which a rate was measured, and
     ``measuring_since`` the first sample that was too early for a result.
     """

@@ -123,6 +123,7 @@ def with_actual_durations(plan: Plan) -> Scenario:
         return plan.scenario
     for occurrence in healed:
         min_s = _min_duration(plan.steps[occurrence.step]).seconds(plan.scenario.network.units)
+        # A step is valid only if it lasts longer than ``min_s``, even if it was healed sooner.
         lasted_s = max(plan.finished[occurrence.name] - occurrence.start_s, min_s + 0.001)
         steps[occurrence.step]["for"] = f"{lasted_s:.3f}s"
     return load_document({**plan.scenario.resolved, "timeline": [*steps.values()]}, plan.scenario.file)
@@ -145,11 +146,12 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
 
     ``steps`` restricts this to the named steps. Later faults remain scheduled.
     """
-    for name in [
+    active_names = [
         occurrence.name
         for occurrence in plan.occurrences
         if (steps is None or occurrence.step in steps) and _is_active(occurrence, at_s)
-    ]:
+    ]
+    for name in active_names:
         plan = planning.finish(plan, name, at_s)
     return plan
 
@@ -209,9 +211,8 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     Their names become reusable. Steps that the remaining steps depend on are kept.
     """
     dependencies = step_dependencies(plan)
-    kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)} | {
-        *plan.open_steps
-    }
+    kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)}
+    kept_steps.update(plan.open_steps)
     # Also keep the steps that the kept ones depend on, transitively.
     while needed := {dependency for step in kept_steps for dependency in dependencies[step]} - kept_steps:
         kept_steps |= needed
@@ -220,9 +221,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
         _keep_steps(plan, kept_steps),
         open_steps=tuple(step for step in plan.open_steps if step in kept_steps),
         choices={name: value for name, value in plan.choices.items() if name not in pruned},
-        activated={
-            name: value for name, value in plan.activated.items() if name.partition(".")[0] in kept_steps
-        },
+        activated={name: value for name, value in plan.activated.items() if _step_name(name) in kept_steps},
         finished={name: value for name, value in plan.finished.items() if name not in pruned},
         batches={name: value for name, value in plan.batches.items() if name not in pruned},
     )
@@ -239,9 +238,10 @@ def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     has_lasting_effect = (
         occurrence.fault.stays
-        or "started" in occurrence.fault.claims()
+        or "started" in occurrence.fault.claims()  # the fault adds nodes to the network
         or any(span.end_s is None for span in occurrence.spans)
     )
+    # ``end_s`` is provisional while batches are ``pending`` or the end of an activity is ``awaited``.
     if has_lasting_effect or occurrence.pending or occurrence.awaited:
         return False
     return occurrence.end_s is not None and occurrence.end_s <= at_s
@@ -251,6 +251,11 @@ def _raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:
     """Return the raw steps of the scenario document, by name."""
     pairs = zip(plan.scenario.resolved.get("timeline") or (), plan.scenario.timeline, strict=True)
     return {step.name: {**raw_step, "name": step.name} for raw_step, step in pairs}
+
+
+def _step_name(occurrence_name: str) -> str:
+    """Return the name of the step that an occurrence belongs to: ``split`` for ``split.2``."""
+    return occurrence_name.partition(".")[0]
 
 
 def _keep_steps(plan: Plan, kept_steps: Collection[str]) -> Plan:
@@ -263,5 +268,5 @@ def _keep_steps(plan: Plan, kept_steps: Collection[str]) -> Plan:
             plan.scenario, timeline=timeline, abort=(), resolved=_reduced_document(plan.scenario, raw_steps)
         ),
         occurrences=tuple(occurrence for occurrence in plan.occurrences if occurrence.step in kept_steps),
-        withdrawn=frozenset(name for name in plan.withdrawn if name.partition(".")[0] in kept_steps),
+        withdrawn=frozenset(name for name in plan.withdrawn if _step_name(name) in kept_steps),
     )

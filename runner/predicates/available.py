@@ -92,8 +92,8 @@ class Available(Predicate, name="available", short="within"):
         # The quorum may be older than the window. Count an outage only from the opening of the window
         # (``since``) or the start of its fault (``begun``, ignored if 0), whichever is earlier.
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
-        results = [self._served(load, period, view) for load in view.memory.loads.values()]
-        results += [self._rose(self.fact, period, view)] if self.fact else []
+        results = [self._examine_workload(load, period, view) for load in view.memory.loads.values()]
+        results += [self._examine_fact(self.fact, period, view)] if self.fact else []
         # After an unconfirmed membership change the quorum may not have existed, so an outage is only a
         # coverage gap.
         if not period.is_certain:
@@ -105,7 +105,7 @@ class Available(Predicate, name="available", short="within"):
             ]
         return results or [_gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")]
 
-    def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
+    def _examine_workload(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
         """Check that the workload had an acknowledgement in the last ``within`` of the quorum period.
 
         Requests must be sent to the quorum (``period.healthy``), but an acknowledgement from any node that
@@ -133,16 +133,18 @@ class Available(Predicate, name="available", short="within"):
                 long_outage_start > load.started_at
                 and _last_served(load, streams, long_outage_start, now) is None
             )
-            return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
+            return self._pending_evidence(
+                f"{load.name}: nothing was acknowledged", start, view, is_long=is_long
+            )
         overdue_s = now - last_served_at - load.every
         if self._ends_undecided(period, overdue_s, view):
-            return self._waiting(f"{load.name}: nothing was acknowledged", last_served_at, view)
+            return self._pending_evidence(f"{load.name}: nothing was acknowledged", last_served_at, view)
         if load.register:
             # Reads alone do not count as service. A few failed writes show that writes were attempted.
             last_written_at, failed_writes = load.register.write_outage(period.connected, start, now)
             if now - last_written_at > within_s and failed_writes >= MIN_FAILURES:
                 return self._outage(load, period, (last_written_at, now), view)
-        return self._met(f"{load.name} was served", (), view)
+        return self._passing_evidence(f"{load.name} was served", (), view)
 
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
@@ -150,9 +152,10 @@ class Available(Predicate, name="available", short="within"):
         """Return a violation for an outage during ``span``, or a gap if the load generator or its host can
         explain the outage.
         """
-        requests = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
+        start, end = span
+        requests = tally((load.streams[node], start, end) for node in period.healthy if node in load.streams)
         missing = "acknowledged write" if load.register else "acknowledgement"
-        text = f"{_describe(period, view)}, but {load.name} had no {missing} from {view.at(span[0])} on"
+        text = f"{_describe(period, view)}, but {load.name} had no {missing} from {view.at(start)} on"
         if not load.acknowledged:
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
         # An outage is proved only if several requests, and at least half of those due, were actually sent.
@@ -160,15 +163,15 @@ class Available(Predicate, name="available", short="within"):
         if sent < max(MIN_FAILURES, requests.missed):
             return _gap(f"{text}; only {sent} were sent and recorded", sending_remedy(load))
         # CPU pressure explains timeouts, but not an outage in which half of the requests were rejected.
-        if (cpu_pressure := load.busy_share(*span)) > BUSY and 2 * requests.rejected < requests.due:
+        if (cpu_pressure := load.busy_share(start, end)) > BUSY and 2 * requests.rejected < requests.due:
             text += (
                 f"; but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             )
             return _gap(text, MORE_CPU)
-        excess_s = span[1] - span[0] - self.within.seconds(view.units)
+        excess_s = end - start - self.within.seconds(view.units)
         return Evidence(counterexample=text, distance=excess_s, unit="s", causes=(Cause(workload=load.name),))
 
-    def _rose(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
+    def _examine_fact(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
         """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``.
 
         ``period.healthy`` is the quorum, and ``period.connected`` adds the nodes that it reaches.
@@ -188,14 +191,14 @@ class Available(Predicate, name="available", short="within"):
             last_rise = max(node_rise.paused_since for node_rise in new_maxima)
             usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
             if self._ends_undecided(period, now - last_rise - usual_pause_s, view):
-                return self._waiting(f"{fact} has not risen", last_rise, view)
-            return self._met(f"{fact} rose", (), view)
+                return self._pending_evidence(f"{fact} has not risen", last_rise, view)
+            return self._passing_evidence(f"{fact} rose", (), view)
         # The quorum has not been healthy for long enough to require a rise.
         if now - baseline_time < within_s:
             long_outage_start = now - CHAINED * within_s
             earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
             is_long = not any(node_rise and node_rise.increase > 0 for node_rise in earlier_rises)
-            return self._waiting(f"{fact} has not risen", period.start, view, is_long=is_long)
+            return self._pending_evidence(f"{fact} has not risen", period.start, view, is_long=is_long)
         if rising:
             text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
             return _gap(text, "check 'progress' at the nodes of the quorum")
@@ -227,7 +230,7 @@ class Available(Predicate, name="available", short="within"):
             and overdue_s > RESOLUTION_S
         )
 
-    def _waiting(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
+    def _pending_evidence(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
         """Return pending evidence for an outage that has not lasted ``within`` yet.
 
         ``is_long`` means that it began ``CHAINED`` times ``within`` ago or earlier, and only changes of the
@@ -241,7 +244,7 @@ class Available(Predicate, name="available", short="within"):
             return _gap(text, _TOO_SHORT)
         return Evidence(pending=Gap(f"{symptom} since {view.at(since)}", _TOO_SHORT))
 
-    def _met(self, summary: str, caveats: tuple[str, ...], view: View) -> Evidence:
+    def _passing_evidence(self, summary: str, caveats: tuple[str, ...], view: View) -> Evidence:
         """Return passing evidence. In ``always``, name the faults that were too short to show an outage."""
         quorum_s_by_fault = (
             view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
@@ -251,9 +254,9 @@ class Available(Predicate, name="available", short="within"):
         ]
         fault_coverage = Coverage(
             "faults long enough to show an outage",
-            len(quorum_s_by_fault) - len(too_short),
-            len(quorum_s_by_fault),
-            0,
+            examined=len(quorum_s_by_fault) - len(too_short),
+            required=len(quorum_s_by_fault),
+            minimum=0,
         )
         if too_short:
             caveats += (

@@ -42,6 +42,8 @@ CPU_WAIT_MS = 400.0
 """The most that a busy host is assumed to add to the median, besides the load generator's lateness."""
 NOISE_MS = 10.0
 """An increase in latency that is always allowed."""
+_ROUNDING_TOLERANCE = 1e-9
+"""Keeps floating-point error from failing a success rate that is met exactly."""
 SILENT_S = 3.0
 """The longest time without a report from a running workload."""
 MORE_CPU = "use a host with more free CPU, lower the 'rate', or set 'latency' to a duration"
@@ -129,7 +131,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
-        evidence = self._compared(load, recent, baseline.requests, load.late_s(recipients, start, now), view)
+        late_s = load.late_s(recipients, start, now)
+        evidence = self._compare_with_baseline(load, recent, baseline.requests, late_s, view)
         # A summary means a pass. It must not depend on a baseline that a busy host made worse.
         if evidence.summary and baseline.busy and not self._passes_best_baseline(recent, baseline, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
@@ -176,7 +179,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
-    def _compared(
+    def _compare_with_baseline(
         self, load: WorkloadHistory, recent: Tally, baseline: Tally, late_s: float, view: View
     ) -> Evidence:
         """Compare the success rate and the median latency; ``baseline`` is empty before the faults.
@@ -185,7 +188,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         generator's greatest delay (``late_s``) can.
         """
         usual_rate = _success_rate(baseline)
-        required_acks = self.share * usual_rate * recent.due - 1e-9
+        required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
         median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
         is_slow = median_ms is not None and median_ms > limit_ms
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
@@ -217,7 +220,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
         A busy host can then explain the failure, because it causes time-outs but no error responses.
         """
-        required = self.share * _success_rate(before) * recent.due - 1e-9
+        required = self.share * _success_rate(before) * recent.due - _ROUNDING_TOLERANCE
         return recent.due - recent.rejected >= required
 
     def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
@@ -231,7 +234,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         best_rate = 1 - before.rejected / before.due
         median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
         return (
-            recent.acknowledged >= self.share * best_rate * recent.due - 1e-9
+            recent.acknowledged >= self.share * best_rate * recent.due - _ROUNDING_TOLERANCE
             and (median_ms or 0.0) <= limit_ms
         )
 

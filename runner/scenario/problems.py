@@ -151,9 +151,11 @@ def typo_hint_at(data: Any, loc: Loc) -> str:
         is_key = isinstance(value, dict) and part in value
         is_index = isinstance(value, list) and isinstance(part, int) and part < len(value)
         value = value[part] if is_key or is_index else None
-    return next(
-        (hint for text in (value, *loc[-1:]) if isinstance(text, str) and (hint := typo_hint(text))), ""
-    )
+    key = loc[-1] if loc else None
+    for text in (value, key):
+        if isinstance(text, str) and (hint := typo_hint(text)):
+            return hint
+    return ""
 
 
 _PLAIN = {

@@ -54,19 +54,14 @@ def check_versions(
 
 def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
     """Report upgrades to a version that no group defines."""
-    known_versions = sorted(
-        {
-            version
-            for group in groups
-            for version in (*group.versions, *([group.version] if group.version else []))
-        }
-    )
-    has_other_versions = any(group.versions for group in groups)
+    initial_versions = {group.version for group in groups if group.version}
+    other_versions = {version for group in groups for version in group.versions}
+    known_versions = sorted(initial_versions | other_versions)
     for parsed in parsed_steps:
         fault = parsed.step.fault if parsed.step is not None else None
         if not isinstance(fault, Upgrade):
             continue
-        if not has_other_versions:
+        if not other_versions:
             hint = ": no group of nodes has 'versions'"
         elif fault.to in known_versions:
             continue

@@ -39,7 +39,8 @@ class CommandRun:
 
     def failure(self) -> str | None:
         """Reap the command and return an error message, or None if it succeeded."""
-        exit_code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
+        _, wait_status = os.waitpid(self._child.pid, 0)
+        exit_code = os.waitstatus_to_exitcode(wait_status)
         os.close(self.pidfd)
         spawn_error = result_of(self._child.status)  # ``status`` is the pipe that reports a failed start
         os.close(self._child.status)
@@ -48,7 +49,8 @@ class CommandRun:
         self.last_line = lines[-1] if lines else ""
         if spawn_error or not exit_code:
             return spawn_error
-        return f"{' '.join(self._argv)}: {self.last_line or f'it ended with code {exit_code}'}"
+        reason = self.last_line or f"it ended with code {exit_code}"
+        return f"{' '.join(self._argv)}: {reason}"
 
 
 def run(argv: Sequence[str], within_s: float) -> str | None:

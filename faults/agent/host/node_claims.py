@@ -64,6 +64,7 @@ class Claims:
                 fd = os.open(os.path.join(parent_folder, name, LOCK), _FLAGS)
                 with open(fd, "rb") as file:
                     holder = json.loads(file.read(_MAX_LOCK_FILE_BYTES))
+                # ``same_process`` rules out a stale lock file, whose PID is gone or has been reused.
                 if holder["nodes"] and holder["pid"] != os.getpid() and same_process(holder):
                     yield holder
 

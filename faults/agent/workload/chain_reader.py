@@ -105,7 +105,7 @@ class ChainReader:
         self._absent_at: dict[int, float] = {}
         self._probe_distances = cycle(_PROBE_DISTANCES)
         self._future_block_error: str | None = None
-        """The signature of the node's error for a future height; None until that control has run."""
+        """The signature of the node's error for a future height; None until it has been probed."""
         self._failure = ""
         self._expected_keys: Mapping[int, Sequence[range]] | None = None
         self._deadline = self._give_up_at = self._retry_at = inf
@@ -222,7 +222,9 @@ class ChainReader:
             block = yield from self._next_block(self._tip + 1, (1, *distances))
             if block is None:
                 break
-            thorough = thorough and block.height == self._tip + 1  # it ends once a gap has been crossed
+            crossed_empty_slots = block.height != self._tip + 1
+            if crossed_empty_slots:
+                thorough = False
             self._tip = block.height
             while self._confirmed < self._tip - self._confirmation_depth:
                 height = self._confirmed + 1
@@ -238,7 +240,7 @@ class ChainReader:
             problem = (
                 f"the node returned no block at or above height {self._first_height}, where read-back starts"
             )
-            raise _Unreadable(problem + (self._failure and f": {self._failure}"))
+            raise _Unreadable(problem + (f": {self._failure}" if self._failure else ""))
 
     def _try_audit(self, expected_keys: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Read the chain again. Keep the result if it has every key, or if this is the ``last`` attempt."""
@@ -254,10 +256,10 @@ class ChainReader:
             self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - started_at)
             # If the lowest block served is above one seen earlier, or far above the first height, the missing
             # keys may be in pruned blocks.
-            if audit.lowest is not None and audit.lowest > min(
-                *self._sightings, self._first_height + _PRUNED_THRESHOLD
-            ):
-                raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
+            if audit.lowest is not None:
+                seen_heights = self._sightings.keys()
+                if audit.lowest > min(*seen_heights, self._first_height + _PRUNED_THRESHOLD):
+                    raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
         if complete or last:
             self._audit, self._result = audit, True
 

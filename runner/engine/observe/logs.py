@@ -77,7 +77,8 @@ class LogFollower:
         fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
         if self._keeps_excerpts:
             fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // len(logs))
-        # Nodes that were running before the trial have older log lines, which must be skipped.
+        # Nodes that were running before the trial have older log lines, which the first request skips.
+        # Later requests read the existing lines of a new file, with an unknown write time (``undated``).
         if self._attached:
             fields["from"] = "end" if self._followed is None else "undated"
         # ``eye`` addresses the monitor processes. They reply with the nodes whose log file is missing.
@@ -92,7 +93,8 @@ class LogFollower:
         if not (self._followed and self._has_predicate_patterns):
             return True
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
-        return self._time_of(reply["at"]) >= until
+        read_until = self._time_of(reply["at"])
+        return read_until >= until
 
     def fetch_excerpts(self) -> None:
         """Store the agents' excerpts in the archive. Raises LinkError."""
@@ -145,24 +147,20 @@ class LogFollower:
     def _on_read_progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
         """Journal how far a host has read its nodes' logs, and a gap if a node's former host fell silent."""
         # A local node has no log file until it is started.
-        nodes = {**dict.fromkeys(() if self._attached else event["absent"], 0), **event["nodes"]}
+        not_started = () if self._attached else event["absent"]
+        nodes = {**dict.fromkeys(not_started, 0), **event["nodes"]}
         self._last_report_by_host[host] = t
-        # ``_reports`` maps each node to (reporting host, time up to which its log was read). ``behind`` gives
-        # the seconds by which reading lags.
         for node in nodes:
-            if node in self._reports and t - self._last_report_by_host[self._reports[node][0]] > _HANDOVER_S:
-                self._journal_gap(node, t)
-            self._reports[node] = host, t - event["behind"].get(node, 0.0)
+            if node in self._reports:
+                previous_host, _ = self._reports[node]
+                if t - self._last_report_by_host[previous_host] > _HANDOVER_S:
+                    self._journal_gap(node, t)
+            read_until = t - event["behind"].get(node, 0.0)
+            self._reports[node] = host, read_until
         if nodes:
             emit(self._write, LogReadEvent, t=t, nodes=nodes, behind=event["behind"])
 
     def _journal_gap(self, node: str, t: float) -> None:
         """Journal that a node's log is unread from its last reported position until ``t``."""
-        emit(
-            self._write,
-            LogGapEvent,
-            t=t,
-            node=node,
-            cause="unreachable",
-            **since(round(self._reports[node][1], 6)),
-        )
+        _host, read_until = self._reports[node]
+        emit(self._write, LogGapEvent, t=t, node=node, cause="unreachable", **since(round(read_until, 6)))

@@ -71,9 +71,9 @@ def _choose_pairs(
                 tries = 0
                 while pair_count < min(pairs_per_link, len(sources) * len(targets)) and tries < 20:
                     tries += 1
-                    pair = (rng.choice(sources), rng.choice(targets))
-                    if pair[0] != pair[1] and pair not in pairs:
-                        pairs[pair] = None
+                    source, target = rng.choice(sources), rng.choice(targets)
+                    if source != target and (source, target) not in pairs:
+                        pairs[source, target] = None
                         pair_count += 1
     return list(pairs)
 
@@ -142,9 +142,8 @@ class ReachabilityMonitor:
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
         self._measurements.schedule_baselines(plan)
         tolerances = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
-        unchanged = set(pairs) <= set(self._watched) and (probes, tolerances) == (
-            self._probed,
-            self._tolerances,
+        unchanged = (
+            set(pairs) <= set(self._watched) and probes == self._probed and tolerances == self._tolerances
         )
         if unchanged and not restart:
             return
@@ -192,6 +191,8 @@ class ReachabilityMonitor:
     def set_quiet(self, quiet: bool) -> None:
         """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""
         slow = quiet and self.scans_every_sample and all(self.heartbeats.values())
+        # The ``silence`` request to the monitor processes (``eye``) sets both the heartbeat rate and the
+        # expected cuts, so the cuts are sent again.
         if slow != self._is_slow:
             with suppress(LinkError):  # the next call tries again
                 self._link.request("silence", eye=True, cut=self._expected_cut, slow=slow, within_s=2)

@@ -97,9 +97,10 @@ class Phase:
 
     def has(self, occurrence: PlannedOccurrence) -> bool:
         """Check whether a fault occurrence is active."""
-        return not (self.healed or occurrence.fault.momentary) and bool(
-            active_units(occurrence.spans, self.change.at_s)
-        )
+        if self.healed or occurrence.fault.momentary:
+            return False
+        faulted_nodes_or_links = active_units(occurrence.spans, self.change.at_s)
+        return bool(faulted_nodes_or_links)
 
     @property
     def present(self) -> Sequence[PlannedOccurrence]:

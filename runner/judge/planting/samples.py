@@ -74,9 +74,12 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
         entries = {}
         for state, replaced in states:
             state.update(event)
-            facts, entry = edit(event["t"], state) if state.answers else (dict(replaced), state.entry)
+            if state.answers:
+                facts, entry = edit(event["t"], state)
+            else:  # an unresponsive node keeps the replacements of the previous sample
+                facts, entry = dict(replaced), state.entry
             if facts or replaced:
-                entry = _with_facts(entry, state, replaced, facts, key=bool(event.get("key")))
+                entry = _with_facts(entry, state, replaced, facts, is_keyframe=bool(event.get("key")))
                 replaced.clear()
                 replaced.update(facts)
             if entry is not state.entry and entry != state.entry:
@@ -92,13 +95,13 @@ def _with_facts(
     old_facts: Mapping[str, Any],
     new_facts: Mapping[str, Any],
     *,
-    key: bool,
+    is_keyframe: bool,
 ) -> Entry:
     """Return the sample entry that changes the planted facts from ``old_facts`` to ``new_facts``.
 
-    A fact that is no longer planted gets its recorded value back. A keyframe (``key``) lists all facts.
+    A fact that is no longer planted gets its recorded value back. A keyframe lists all facts.
     """
-    if key and "facts" in entry:
+    if is_keyframe and "facts" in entry:
         return {**entry, "facts": {**state.facts, **new_facts}}
     # Other samples list only changes, so a planted value is written only when it differs from the last one.
     facts = dict(entry.get("facts") or {})
@@ -108,7 +111,7 @@ def _with_facts(
             facts.pop(name, None)
         else:
             facts[name] = value
-    if key and facts:
+    if is_keyframe and facts:  # once a keyframe has any facts for a node, it must list them all
         facts = {**state.facts, **new_facts}
     without_facts = {name: value for name, value in entry.items() if name != "facts"}
     return {**without_facts, "facts": facts} if facts else without_facts

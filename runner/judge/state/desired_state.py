@@ -38,8 +38,11 @@ class AppliedState:
     def restarted(self, before: Mapping[str, Any]) -> set[str]:
         """Return the nodes that this change restarts, including version changes from ``before``."""
         new, old = self.state.get("versions") or {}, before.get("versions") or {}
-        nodes = {node for node in (*new, *old) if new.get(node) != old.get(node)} if new != old else set()
-        return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("do") == "restart"))
+        changed_version = (
+            {node for node in (*new, *old) if new.get(node) != old.get(node)} if new != old else set()
+        )
+        restart_targets = (event.get("nodes", ()) for event in self.events if event.get("do") == "restart")
+        return changed_version.union(*restart_targets)
 
 
 class ModelTimeline:
@@ -51,7 +54,7 @@ class ModelTimeline:
         """The nodes that do not run until a step starts them."""
         self.membership = Membership()
         self._change_times: list[float] = []
-        self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
+        self._cuts_by_change: dict[int, tuple[Mapping[str, int], Reach]] = {}
         self._crash_points: dict[str, list[float]] = {}
         for change in sorted(changes, key=lambda change: change.at):
             self.add(change)
@@ -60,7 +63,7 @@ class ModelTimeline:
         """Insert a state by its start. Changes are journalled when done, so a slow one comes out of order."""
         index = bisect_right(self._change_times, change.at)
         if index < len(self.changes):
-            self._reach.clear()
+            self._cuts_by_change.clear()
         self.changes.insert(index, change)
         self._change_times.insert(index, change.at)
 
@@ -124,13 +127,12 @@ class ModelTimeline:
         i = self.index(t)
         if i < 0 or not self.changes[i].state.get("cuts"):
             return False
-        # Cache each node's block number, and the parsed cuts. ``reach[1]`` holds the pairs of blocks that are
-        # cut.
-        if i not in self._reach:
+        # Cuts are between blocks (groups of nodes). Cache each node's block number, and the parsed cuts.
+        if i not in self._cuts_by_change:
             reach = as_reach(self.changes[i].state["cuts"])
-            self._reach[i] = block_of(reach), reach
-        block, reach = self._reach[i]
-        return a != b and a in block and b in block and (block[a], block[b]) in reach[1]
+            self._cuts_by_change[i] = block_of(reach), reach
+        block, (_, cut_block_pairs) = self._cuts_by_change[i]
+        return a != b and a in block and b in block and (block[a], block[b]) in cut_block_pairs
 
     def status(self, t: float, node: str) -> str:
         """Return a node's commanded status at ``t``: running, paused or down."""

@@ -69,9 +69,9 @@ class Fleet:
         self._placement_lock = threading.RLock()
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
         self._changes = ChangeTracker()
-        self._samples: routing.SampleMerger | None = None
+        self._sample_merger: routing.SampleMerger | None = None
         self._heartbeats = Heartbeats()
-        self._node_of: dict[str, str] = {}
+        self._node_by_query_key: dict[str, str] = {}
         """Key of a polled query → the queried node."""
         self._closed = threading.Event()
         self._unreachable: set[str] = set()
@@ -106,7 +106,7 @@ class Fleet:
             order = dict.fromkeys([*self._host_of.values(), *hosts])  # independent of join order
             # Replace the mapping instead of changing it, because other threads iterate over it.
             self._hosts = {host_name: hosts[host_name] for host_name in order if host_name in hosts}
-            self._samples = None
+            self._sample_merger = None
             if self._clock_thread is None:
                 self._clock_thread = threading.Thread(
                     target=self._measure_offsets_periodically, name="clocks", daemon=True
@@ -180,7 +180,7 @@ class Fleet:
         with self._placement_lock:
             self._host_of = {**self._host_of, node: host}
             self._addresses[node] = list(location["addresses"])
-            self._samples = None
+            self._sample_merger = None
         self._on_event({"event": "moved", "at": time.monotonic(), "node": node, "host": host, **location})
         self._resend_peer_addresses()
         with contextlib.suppress(LinkError):  # lease expiry heals the old host
@@ -219,7 +219,7 @@ class Fleet:
 
     def _host_of_query(self, key: str) -> str:
         """Return the host of the node that a polled query asks. An unknown key is taken as a node's name."""
-        return self.host_of(self._node_of.get(key, key))
+        return self.host_of(self._node_by_query_key.get(key, key))
 
     @property
     def hello(self) -> dict[str, Any]:
@@ -291,6 +291,7 @@ class Fleet:
         from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
         def send(action: str, fields: Mapping[str, Any], within_s: float) -> Any:
+            # ``eye`` addresses the monitor processes. No callback (``meanwhile``) runs during the wait.
             return self._request(action, fields, {"within_s": within_s, "eye": True, "meanwhile": None})
 
         self._grpc = self._grpc or GrpcTranslator(send)
@@ -307,7 +308,7 @@ class Fleet:
         if do == "watch":
             self._heartbeats = Heartbeats()
         elif do == "observe":
-            self._samples = None
+            self._sample_merger = None
 
     def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
         """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError.
@@ -317,7 +318,7 @@ class Fleet:
         """
         # ``observe`` replaces the polled queries. Later requests name them by key, so remember their nodes.
         if do == "observe":
-            self._node_of = {
+            self._node_by_query_key = {
                 query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
             }
         requests = self._split_request(do, fields, options)
@@ -417,9 +418,9 @@ class Fleet:
         elif kind == "sample":
             converted = converted if self._grpc is None else self._grpc.decode(converted)
             with self._lock:
-                if self._samples is None:
-                    self._samples = routing.SampleMerger(list(self._hosts), self._node_order())
-                samples = self._samples.take(host.name, converted)
+                if self._sample_merger is None:
+                    self._sample_merger = routing.SampleMerger(list(self._hosts), self._node_order())
+                samples = self._sample_merger.take(host.name, converted)
             for sample in samples:
                 self._on_event(sample)
         elif kind in ("beat", "port_beat", "sending"):

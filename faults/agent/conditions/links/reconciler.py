@@ -288,11 +288,11 @@ class LinksReconciler:
             names = names_by_inode.get(inode)
             if names is None:
                 layout = Layout({}, {})
-            elif self._interfaces.central:
+            elif self._interfaces.central:  # one namespace routes all nodes' traffic
                 layout = lay_out_all(
                     self._links, self._addresses, class_number_of, by_source=self._uses_netem
                 )
-            else:
+            else:  # in a node's own namespace, netem shapes sent packets, and NFQUEUE received packets
                 shaped.names = names
                 layout = lay_out_of(
                     self._links, self._addresses, class_number_of, names, sending=self._uses_netem

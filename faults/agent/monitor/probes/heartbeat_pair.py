@@ -132,6 +132,7 @@ class Pair:
             self.first, offset = number, 0
             self.waiting.clear()
         is_newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
+        # Extend the queue up to this heartbeat, with estimated send times one ``period`` apart.
         while len(self.waiting) <= offset:
             self.waiting.append(Heartbeat(sent - (offset - len(self.waiting)) * period, own))
         self.waiting[offset].arrived, self.waiting[offset].sent = True, sent
@@ -151,7 +152,7 @@ class Pair:
         losses, or after one loss that a fault explains.
 
         ``through`` is the last reported reachability. ``is_uncertain`` means that local overload may
-        have lost it, and ``cut`` that a fault was dropping the pair's heartbeats.
+        have lost a heartbeat, and ``cut`` that a fault was dropping the pair's heartbeats.
         """
         overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
         while self.waiting:
