@@ -71,7 +71,7 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     since = injection.done if injection else interval.start
     until = removal.at if removal else end + TOLERANCE_S
     for node in nodes:
-        for kind, limit in _limits(index, node, interval.start, end):
+        for kind, limit in _limits(index, occurrence, node, interval.start, end).items():
             samples = _samples(index, node, since, until)
             if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
                 samples = [
@@ -107,13 +107,32 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     return as_commanded(index, interval, end, measured)
 
 
-def _limits(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[str, Any]]:
-    """Yield the modeled limits that start or end with the interval, or all limits if none does."""
-    during = index.model_timeline.state((start + end) / 2).get("limits", {}).get(node, {})
-    before = index.model_timeline.state(start - 0.01).get("limits", {}).get(node, {})
-    after = index.model_timeline.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
-    changed = [kind for kind in during if during[kind] != before.get(kind) or during[kind] != after.get(kind)]
-    yield from ((kind, during[kind]) for kind in changed or during)
+def _limits(
+    index: JournalIndex, occurrence: Occurrence, node: str, start: float, end: float
+) -> dict[str, Any]:
+    """Return the limits that an occurrence puts on a node in one interval, by kind.
+
+    The model merges overlapping faults into their strictest limit. The occurrence is therefore checked only
+    against the limits that last the whole interval, at their loosest value.
+    """
+    timeline = index.model_timeline
+    injection = timeline.near(start)
+    injected_at = injection.at if injection else start + TOLERANCE_S
+    states = timeline.states(injected_at, max(injected_at, end - TOLERANCE_S))
+    modeled = [state.get("limits", {}).get(node, {}) for state in states]
+    lasting = {
+        kind: max(limits[kind] for limits in modeled)
+        for kind in modeled[0]
+        if all(kind in limits for limits in modeled)
+    }
+    own_kinds = {"disk_bytes_s" if field == "disk" else field for field in occurrence.drawn_fields}
+    # The journal lists only an occurrence's numeric limits, so ``disk: full`` is inferred from the model.
+    full_before_and_after = all(
+        _limit(index, t, node, "disk_full") for t in (start - 0.01, end + TOLERANCE_S)
+    )
+    if not own_kinds or not full_before_and_after:
+        own_kinds.add("disk_full")
+    return {kind: limit for kind, limit in lasting.items() if kind in own_kinds} or lasting
 
 
 def _samples(index: JournalIndex, node: str, start: float, end: float) -> list[UsageSample]:
@@ -274,39 +293,64 @@ def _verify_heal(
     index: JournalIndex, node: str, kind: str, limit: Any, end: float, evidence: list[Evidence]
 ) -> tuple[bool | None, str]:
     """Check that a limit was removed as far as the model requires. Return (result, problem)."""
-    remaining_limit = _limit(index, end + TOLERANCE_S, node, kind)
-    if remaining_limit == limit:
+    if _limit(index, end + TOLERANCE_S, node, kind) == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
-    removal = index.model_timeline.near(end)
-    samples = _samples(index, node, removal.done if removal else end, float("inf"))
-    if not samples:
+    decision: Evidence | None = None
+    # The first decisive period counts, so that another fault's heal cannot hide a failure of this one.
+    for start, until, remaining_limit in _relaxed_periods(index, node, kind, limit, end):
+        samples = _samples(index, node, start, until)
+        if not samples:
+            continue
+        if kind == "disk_bytes_s":
+            # Require a smaller speedup while another fault still throttles the disk.
+            speedup = MIN_SPEEDUP if remaining_limit is None else SLACK
+            agrees, finding = _disk_rate_restored(samples, limit, limit * speedup)
+        else:
+            agrees, finding = _HEAL_CHECKS[kind](samples, limit)
+        subject = f"{LABELS[kind]} of {node} after the heal"
+        decision = Evidence(subject, "no limit", finding, samples[0]["at"], agrees)
+        if agrees is not None:
+            break
+    if decision is None:
         return None, f"the resource usage of {node} was not measured after the heal"
-
-    def check(usage: Sequence[UsageSample]) -> tuple[bool | None, str]:
-        if kind != "disk_bytes_s":
-            return _HEAL_CHECKS[kind](usage, limit)
-        # Require a smaller speedup while another fault still throttles the disk.
-        return _disk_rate_restored(usage, limit, limit * (MIN_SPEEDUP if remaining_limit is None else SLACK))
-
-    # Samples after the next limit count only if the gap before that limit was too short to decide.
-    next_limit_at = _next_limit_at(index, end + TOLERANCE_S, node, kind)
-    in_gap = [sample for sample in samples if float(sample["at"]) < next_limit_at - TOLERANCE_S]
-    agrees, finding = check(in_gap or samples)
-    if agrees is None:
-        agrees, finding = check(samples)
-    evidence.append(
-        Evidence(f"{LABELS[kind]} of {node} after the heal", "no limit", finding, samples[0]["at"], agrees)
-    )
-    return agrees, "" if agrees else f"{node}'s {LABELS[kind]} after the heal: {finding}"
+    evidence.append(decision)
+    problem = "" if decision.agrees else f"{node}'s {LABELS[kind]} after the heal: {decision.seen}"
+    return decision.agrees, problem
 
 
-def _next_limit_at(index: JournalIndex, t: float, node: str, kind: str) -> float:
-    """Return when a node next gets a new limit of this kind after the time ``t``, or infinity."""
-    current = _limit(index, t, node, kind)
-    for change in index.model_timeline.between(t, float("inf")):
-        if _limit(index, change.at, node, kind) not in (None, current):
-            return change.at
-    return float("inf")
+def _relaxed_periods(
+    index: JournalIndex, node: str, kind: str, limit: Any, end: float
+) -> Iterator[tuple[float, float, Any]]:
+    """Yield (start, end, remaining limit) for the periods that can show the removal of ``limit`` at ``end``.
+
+    A limit that is at least as strict hides the removal. The periods therefore begin once the model has no
+    such limit, and stop at the next one.
+    """
+    was_relaxed = False
+    for start, until, remaining_limit in _limit_periods(index, node, kind, end):
+        if remaining_limit is None or remaining_limit > limit:
+            was_relaxed = True
+            yield start, until, remaining_limit
+        elif was_relaxed:
+            return
+
+
+def _limit_periods(
+    index: JournalIndex, node: str, kind: str, since: float
+) -> Iterator[tuple[float, float, Any]]:
+    """Yield (start, end, limit) for each period with one modeled limit, from the change due at ``since``.
+
+    A period ends shortly before the next change, because a sample takes some time.
+    """
+    first_change = index.model_timeline.near(since)
+    changed_at, start = (first_change.at, first_change.done) if first_change else (since, since)
+    limit = _limit(index, changed_at, node, kind)
+    for change in index.model_timeline.between(changed_at, float("inf")):
+        next_limit = change.state.get("limits", {}).get(node, {}).get(kind)
+        if next_limit != limit:
+            yield start, change.at - TOLERANCE_S, limit
+            start, limit = change.done, next_limit
+    yield start, float("inf"), limit
 
 
 def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
@@ -412,6 +456,8 @@ class UsageMeasurement(Measurement):
                 self._schedule_during(occurrence.name, phase)
             elif occurrence.name in self._limits_by_occurrence:
                 limits = self._limits_by_occurrence[occurrence.name]
+                if phase.length_s < 2 * SETTLE_S:  # the limit may return before the regular samples
+                    self._run.at(phase.now_s, partial(self._sample, limits))
                 for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_SAMPLE_S):
                     self._run.at(at, partial(self._sample, limits, occurrence.name))
 

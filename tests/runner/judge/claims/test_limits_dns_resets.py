@@ -135,6 +135,56 @@ def test_heal_of_a_limit_does_not_depend_on_the_heal_of_a_later_limit(limits, li
     assert fault(journal, "later")[0].healed is not first_healed
 
 
+LIMIT_SAMPLES = {
+    "cpu": lambda limit: cpu(1.0, cpu_limit=limit),
+    "memory": lambda limit: memory(1, memory_limit=limit),
+    "disk_bytes_s": lambda limit: disk(True, bytes_s=limit or MIB, disk_limit=limit),
+}
+
+
+@pytest.mark.parametrize("kind", LIMIT_SAMPLES)
+@pytest.mark.parametrize(
+    ("modeled", "measured", "healed"),
+    [
+        pytest.param({20: 3, 22: 2, 24: None}, {21: 3, 23: 2, 25: None}, True, id="stricter-twice"),
+        pytest.param({20: 3, 22: None}, {21: 3, 23: 4}, False, id="back-after-a-stricter-limit"),
+        pytest.param({20: 3}, {21: 3}, None, id="stricter-to-the-end"),
+        pytest.param({20: 8, 22: None}, {21: 8, 23: 4}, True, id="relaxed"),
+        pytest.param({20: 8, 22: None}, {21: 4, 23: None}, False, id="lifted-only-by-a-later-heal"),
+        pytest.param({20: 8, 22: None}, {23: None}, True, id="relaxed-period-not-sampled"),
+        pytest.param({20: None, 22: 4, 24: None}, {23: 4, 25: None}, None, id="gap-not-sampled"),
+    ],
+)
+def test_heal_of_a_limit_is_judged_when_the_model_first_allows_more(kind, modeled, measured, healed):
+    """A limit of 4 ends at 20 s. Both tables give the node's later limits by time."""
+    journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
+    for t, limit in {10: 4, **modeled}.items():
+        journal.model(float(t), {"limits": {"n1": {kind: limit}}} if limit else {})
+    for t, limit in measured.items():
+        journal.add("usage_check", float(t), nodes={"n1": {"at": t, **LIMIT_SAMPLES[kind](limit)}})
+    assert fault(journal)[0].healed is healed
+
+
+@pytest.mark.parametrize("overlapping", [{"cpu": 0.1}, {"disk_bytes_s": MIB}, {"disk_full": True}])
+@pytest.mark.parametrize(("cpu_s", "effective"), [(4.5, True), (9.0, False)])
+def test_limit_is_not_checked_against_a_shorter_overlapping_limit(overlapping, cpu_s, effective):
+    fast = disk(True, bytes_s=50 * MIB)
+    samples = (10.4, fast | cpu(0.0, 0.1)), (19.8, fast | cpu(cpu_s, 4.0)), (20.5, cpu(9.0, cpu_limit=None))
+    journal = starved(*samples, cpu=0.5)
+    journal.model(14.0, {"limits": {"n1": {"cpu": 0.5, **overlapping}}})
+    journal.model(16.0, {"limits": {"n1": {"cpu": 0.5}}})
+    result, _ = fault(journal)
+    assert (result.effective, result.healed) == (effective, True)
+
+
+def test_failed_heal_gives_the_reason_even_if_the_effect_is_unverified():
+    full = disk(False, "No space left on device")
+    verified, _ = fault(starved((17.0, full), (20.5, full), disk_full=True))
+    unverified, _ = fault(starved((20.5, full), disk_full=True))
+    assert (unverified.effective, unverified.healed) == (None, False)
+    assert unverified.reason == verified.reason
+
+
 SLOW, FAST = disk(True, bytes_s=MIB), disk(True, bytes_s=50 * MIB)
 
 
