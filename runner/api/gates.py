@@ -132,7 +132,8 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
     try:
         scheduler.run()
         final = state.load(folder.path)  # the folder decides, also if it changed while the gate ran
-        # More trials cannot repair an invalid gate, so it is over.
+        # ``ended_by`` is why the gate stopped early, and ``invalid`` why it is invalid. A gate that stopped
+        # because it is invalid counts as over, since more trials cannot repair it.
         ended_by = "" if scheduler.ended_by == scheduler.decision().invalid else scheduler.ended_by
         data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)
         folder.store(data)

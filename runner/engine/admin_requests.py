@@ -80,7 +80,7 @@ class AdminRequests:
         """Make the monitor processes send the request once; return each node's response, or an empty one."""
         responses = self._driver.link.request(
             "fetch",
-            eye=True,
+            eye=True,  # address the monitor process, not the agent
             gets=self._entries(request, nodes, timeout_s),
             timeout=timeout_s,
             within_s=timeout_s + LINK_GRACE_S,
@@ -89,13 +89,17 @@ class AdminRequests:
 
     def _entries(self, request: Request, nodes: Sequence[str], timeout_s: float) -> list[dict[str, Any]]:
         """Build a one-off ``fetch`` entry for each node."""
-        query_settings, substitutions, entries = query_of(request), node_substitutions(self._driver, ()), []
+        query_settings = query_of(request)
+        substitutions = node_substitutions(self._driver, ())
+        entries = []
         addresses = {node.name: node.address for node in self._driver.nodes}
         for node in nodes:
             observer = queries.observer_of(
                 query_settings, with_node_ports(group_of(self._driver.network, node), node)
             )
-            query = queries.NodeQuery(node, node, observer, spec=query_settings, timeout_s=timeout_s)
+            query = queries.NodeQuery(
+                key=node, node=node, observer=observer, spec=query_settings, timeout_s=timeout_s
+            )
             entry = queries.fetch_entry(
                 query, query.every_s, self._folder, addresses[node], substitutions[node]
             )

@@ -35,7 +35,9 @@ class BackgroundRequests:
 
     def deliver_results(self) -> None:
         """Run the callbacks of completed requests."""
-        completed = [pending for pending in self._waiting if pending[0].done()]
+        completed = [
+            (future, callback, otherwise) for future, callback, otherwise in self._waiting if future.done()
+        ]
         self._waiting = [pending for pending in self._waiting if pending not in completed]
         for future, callback, otherwise in completed:
             try:

@@ -24,7 +24,10 @@ class QuietPeriods:
         self._cached_result, self._valid_until_s = False, 0.0
 
     def includes(self, plan: Plan, at_s: float, closes_s: float | None) -> bool:
-        """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease."""
+        """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease.
+
+        ``closes_s`` is when the last window closes, if known. No time from shortly before then on is quiet.
+        """
         # The result is cached until the plan changes, or until the next busy period starts or ends.
         if plan is not self._plan or at_s >= self._valid_until_s:
             self._plan = plan

@@ -151,16 +151,22 @@ def _node_result(finding: Finding, node: str) -> Answer:
     """
     if finding.answer is not Answer.VIOLATED or not finding.nodes:
         return finding.answer
-    return finding.nodes[node][0] if node in finding.nodes else Answer.UNKNOWN
+    if node not in finding.nodes:
+        return Answer.UNKNOWN
+    answer, _ = finding.nodes[node]
+    return answer
 
 
 def _known_periods(node_results: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
     """Return the periods with a known result, joined across gaps that are shorter than the resolution."""
     periods: list[tuple[float, float, Answer]] = []
     for start, end, answer in node_results.periods():
-        if periods and periods[-1][2] is answer and not exceeds_resolution(start - periods[-1][1], sample_s):
-            periods[-1] = periods[-1][0], end, answer
-        elif answer is not Answer.UNKNOWN:
+        if periods:
+            last_start, last_end, last_answer = periods[-1]
+            if last_answer is answer and not exceeds_resolution(start - last_end, sample_s):
+                periods[-1] = last_start, end, answer
+                continue
+        if answer is not Answer.UNKNOWN:
             periods.append((start, end, answer))
     return periods
 
@@ -191,6 +197,7 @@ def _median_and_max(times: Mapping[str, float]) -> dict[str, Any] | None:
     """Return the median and maximum; a figure that depends on a node without a recovery is None."""
     if not times:
         return None
+    # A node that did not recover has an infinite time.
     figures = {"median_s": statistics.median(times.values()), "max_s": max(times.values())}
     statistics_s = {
         **{key: None if value == inf else value for key, value in figures.items()},

@@ -59,10 +59,12 @@ def conditions(scenario: Scenario, index: JournalIndex) -> Iterator[WatchedCondi
 
     ``when`` needs no check, because an unmet ``when`` ends the run.
     """
-    if index.begun is None:
+    observation_start = index.begun
+    if observation_start is None:
         return
+    # No condition is monitored after the final heal starts (``healing``).
     for abort in scenario.abort:
-        yield WatchedCondition("to abort the run", abort.when, index.begun, index.healing)
+        yield WatchedCondition("to abort the run", abort.when, observation_start, index.healing)
     for step in scenario.timeline:
         for occurrence in index.occurrences.values():
             if step.until is not None and occurrence.step == step.name:

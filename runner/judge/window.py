@@ -125,7 +125,7 @@ class Window:
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
-        self._at_edges = [
+        self._edge_tracks = [
             track for track in self.member_tracks if track.cumulative and track.since is not None
         ]
         """The members that also count events at the edges of the fault, until these have passed."""
@@ -139,10 +139,11 @@ class Window:
 
     def _track(self, expression: That) -> Track:
         """Create the track of one condition. Forbidden events may count from before the window's samples."""
-        since = self.frame.claimed[0] if self.frame.claimed and counts_events(expression) else None
-        return Track(
-            expression, self.phase in ("during", "always") and is_cumulative(expression), since=since
-        )
+        since: float | None = None
+        if self.frame.claimed and counts_events(expression):
+            since, _ = self.frame.claimed  # the period in which forbidden events count
+        cumulative = self.phase in ("during", "always") and is_cumulative(expression)
+        return Track(expression, cumulative, since=since)
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
@@ -164,8 +165,10 @@ class Window:
         """
         if not self.finished:
             return self.end if self.is_over(t) else None
-        claimed = self.frame.claimed
-        return claimed[1] if claimed and self._at_edges and t > claimed[1] else None
+        if not (self.frame.claimed and self._edge_tracks):
+            return None
+        _, events_count_until = self.frame.claimed
+        return events_count_until if t > events_count_until else None
 
     def wants(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` must be fed to this window."""
@@ -179,7 +182,7 @@ class Window:
 
     def _is_at_edge(self, t: float) -> bool:
         """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
-        claimed = self.frame.claimed if self._at_edges else None
+        claimed = self.frame.claimed if self._edge_tracks else None
         return claimed is not None and claimed[0] <= t <= claimed[1] and not self.frame.covers(t)
 
     def _awaits_late_recovery(self, t: float) -> bool:
@@ -192,7 +195,7 @@ class Window:
         t = view.now.t
         # Just outside the sampled spans, only the conditions that forbid events are checked.
         if self._is_at_edge(t):
-            for track in self._at_edges:
+            for track in self._edge_tracks:
                 if track.needs_sample(view):
                     track.evaluate(view)
             return
@@ -269,7 +272,7 @@ class Window:
         closing_view = replace(view, window_has_closed=not self.frame.cut_short)
         # The second call closes the conditions whose forbidden events count beyond the window's last sample.
         if self.finished:
-            tracks, self._at_edges = self._at_edges, []
+            tracks, self._edge_tracks = self._edge_tracks, []
         else:
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
             self._finish_sampled(closing_view)
@@ -364,7 +367,8 @@ class Window:
         if not exceeds_resolution(self.end - last_sample_at, self.frame.sample_s):
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
-        return unknown(f"nothing was observed from {last_sample_at - self.frame.zero:.1f} s on", remedy)
+        since_steady_state_s = last_sample_at - self.frame.zero
+        return unknown(f"nothing was observed from {since_steady_state_s:.1f} s on", remedy)
 
 
 def _feed_known(hold: Hold, t: float, finding: Finding) -> None:

@@ -13,7 +13,7 @@ from faults import fact_sets
 from runner.predicates.share import names
 
 SHOWN_CHARS = 8
-_HEXADECIMAL = re.compile(r"0[xX]([0-9a-fA-F]+)|([0-9a-fA-F]{8,})")
+_HEXADECIMAL = re.compile(r"0[xX](?P<after_0x>[0-9a-fA-F]+)|(?P<bare>[0-9a-fA-F]{8,})")
 
 
 @lru_cache(maxsize=4096)
@@ -23,7 +23,9 @@ def canonical(digest: str) -> str:
     The result is interned because most nodes report the same hashes.
     """
     match = _HEXADECIMAL.fullmatch(digest)
-    return intern((match[1] or match[2]).lower() if match else digest)
+    if not match:
+        return intern(digest)
+    return intern((match["after_0x"] or match["bare"]).lower())
 
 
 def short(value: Any, others: Iterable[Any] = ()) -> str:
@@ -56,11 +58,13 @@ def describe_values(values: Mapping[str, str]) -> str:
     groups: dict[str, list[str]] = {}
     for node, value in values.items():
         groups.setdefault(value, []).append(node)
-    ranked = sorted(groups.items(), key=lambda group: -len(group[1]))
-    parts = [
-        f"{names(nodes, 5)} {'has' if len(nodes) == 1 else 'have'} {contrast(value, *dict(ranked[:3]))}"
-        for value, nodes in ranked[:3]
-    ]
+    ranked = sorted(groups, key=lambda value: -len(groups[value]))
+    shown_values = ranked[:3]
+    parts = []
+    for value in shown_values:
+        nodes = groups[value]
+        verb = "has" if len(nodes) == 1 else "have"
+        parts.append(f"{names(nodes, 5)} {verb} {contrast(value, *shown_values)}")
     if len(ranked) > 3:
         parts.append(f"{len(ranked) - 3} more values")
     return "; ".join(parts)

@@ -160,7 +160,8 @@ class NodeLocation:
         if self.is_discovery_suspended:
             return None
         running_main = self._running_main(foreign)
-        if running_main and self.what.way == "command":
+        discovery_method = self.what.way
+        if running_main and discovery_method == "command":
             return running_main  # keep the matched process for as long as it runs
         try:
             return self._find(foreign)

@@ -170,11 +170,16 @@ class WatchedNodes:
         """Update the details that do not affect a node's sockets: its processes and secondary addresses."""
         for item in described:
             if existing := self._nodes.get(str(item["name"])):
-                group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
-                others = tuple(map(str, item.get("others") or ()))
+                cgroup, sandbox_pid = str(item.get("group", "")), int(item.get("sandbox", 0))
+                secondary_addresses = tuple(map(str, item.get("others") or ()))
                 pids = tuple(map(int, item.get("pids") or ()))
                 self._nodes[existing.name] = replace(
-                    existing, group=group, sandbox=sandbox, others=others, pids=pids, shared="pids" in item
+                    existing,
+                    group=cgroup,
+                    sandbox=sandbox_pid,
+                    others=secondary_addresses,
+                    pids=pids,
+                    shared="pids" in item,  # only a node in a shared namespace has its processes listed
                 )
 
     def put_remote(self, addresses: Mapping[str, Sequence[str]]) -> None:

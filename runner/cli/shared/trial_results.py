@@ -71,11 +71,10 @@ def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool 
                 manifest.write(folder, options.sign)
     if done:
         _report(done, options)
-    raise typer.Exit(
-        exit_codes.worst(
-            [*(result.exit_code for result in done), *([exit_codes.ABORTED] if interrupted else [])]
-        )
-    )
+    codes = [result.exit_code for result in done]
+    if interrupted:
+        codes.append(exit_codes.ABORTED)
+    raise typer.Exit(exit_codes.worst(codes))
 
 
 def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:

@@ -141,9 +141,11 @@ class JournalIndex(Timeline):
     def _drop_unobservable_samples(self) -> None:
         """Note when each lost node became unobservable, and drop its process samples from then on."""
         for node in self.nodes:
-            outage_starts = [outage.since for outage in self.outages if outage.host == node.host]
+            loss_times = [outage.since for outage in self.outages if outage.host == node.host]
             lost_at = self.unfollowed.since(node.name)
-            since = min([*outage_starts, *([] if lost_at is None else [lost_at])], default=None)
+            if lost_at is not None:
+                loss_times.append(lost_at)
+            since = min(loss_times, default=None)
             if since is None:
                 continue
             self.unobservable_since[node.name] = since
@@ -160,7 +162,7 @@ class JournalIndex(Timeline):
             if loss_times:
                 since = min(loss_times)
                 transitions[:] = [
-                    *(transition for transition in transitions if transition[0] < since),
+                    *((t, passes) for t, passes in transitions if t < since),
                     (since, None),
                 ]
 
@@ -169,6 +171,7 @@ class JournalIndex(Timeline):
 
         If so, the node entries of the next sample matter only if they contain a version.
         """
+        # Only a node that has reported a version before (``reports``) has one to confirm.
         return self.reports.keys().isdisjoint(self._version_due)
 
     def feed(self, event: Event) -> None:
@@ -304,12 +307,14 @@ class JournalIndex(Timeline):
         ``_version_due`` on).
         """
         reports = self.reports.get(node)
-        version = facts.get("version", reports[-1][1] if reports and facts else None)
+        _, last_version = reports[-1] if reports else (None, None)
+        version = facts.get("version", last_version if facts else None)
         if version is None:
             return
-        if not reports or reports[-1][1] != str(version) or t >= self._version_due.get(node, float("inf")):
+        is_first_since_start = t >= self._version_due.get(node, float("inf"))
+        if str(version) != last_version or is_first_since_start:
             self.reports.setdefault(node, []).append((t, str(version)))
-            if t >= self._version_due.get(node, float("inf")):
+            if is_first_since_start:
                 del self._version_due[node]
 
     def _processes(self, event: evidence.ProcessesEvent) -> None:

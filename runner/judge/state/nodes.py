@@ -80,6 +80,7 @@ class ParsedEntry(NamedTuple):
         # A routine entry only updates values, so that ``apply_sample`` can take its fast path.
         is_routine = (changed or points) and reason is None and not (toggled or requested)
         clock_error = clock_error if isinstance(clock_error, NUMBERS) else None
+        # At a node whose usual clock offset exceeds this limit, the response may be stale.
         routine_up_to = -inf
         if is_routine:
             routine_up_to = inf if clock_error is None else clock_error + STALE_S
@@ -118,7 +119,7 @@ class NodeTracker:
         ready_times: Mapping[str, Sequence[float]] | None = None,
     ) -> None:
         self._grace = StartupGrace(memory, ready_times)
-        self._zero = zero
+        self._steady_state_end = zero
         """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
         self._reported: set[tuple[str, str]] = set()
         self._model_timeline = line
@@ -129,7 +130,7 @@ class NodeTracker:
         """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
         self._just_restarted: set[str] = set()
         """Nodes restarted around the time of the latest sample."""
-        self._commanded_out: set[str] = set()
+        self._stopped_by_fault: set[str] = set()
         self._grace_used_s: dict[str, float] = {}
         """The start-up grace that each node has used without responding."""
         self._not_running: set[str] = set()
@@ -179,6 +180,7 @@ class NodeTracker:
     def changed(self, change: AppliedState) -> None:
         """Record the nodes that a model change wipes or restarts."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
+        # The interval excludes its start, so it contains only the instant of this change.
         restarted = self._model_timeline.restarted(nextafter(change.at, -inf), change.at)
         self._awaiting_exit |= restarted
         self._starting |= dict.fromkeys(restarted, change.at)
@@ -214,10 +216,10 @@ class NodeTracker:
         return {
             name: NodeView(
                 name,
-                self._status(name, t, commanded.get(name, "running"), None),
-                None,
-                before[name].facts if name in before else {},
-                "not observed",
+                status=self._status(name, t, commanded.get(name, "running"), view=None),
+                answers=None,
+                facts=before[name].facts if name in before else {},
+                why="not observed",
             )
             for name in names
         }
@@ -238,7 +240,7 @@ class NodeTracker:
         has_transitions = bool(
             commanded
             or self._just_restarted
-            or self._commanded_out
+            or self._stopped_by_fault
             or self._starting
             or self._unready
             or self._not_running
@@ -261,6 +263,7 @@ class NodeTracker:
                 if is_quiet and view.answers and self._usual_offsets.get(name, inf) <= parsed.routine_up_to:
                     # Nearly every entry only updates values; this is '_apply_entry' without its calls.
                     changes.append((name, parsed.changed, parsed.points))
+                    # Skip NodeView's slower constructor. The last fields are ``response`` and ``grace``.
                     view = tuple.__new__(
                         NodeView,
                         (name, view.status, True, parsed.facts, view.why, view.unready, "none", "none"),
@@ -294,7 +297,7 @@ class NodeTracker:
         status = self._status(name, t, commanded, view)
         # Open or close the node's downtime.
         if status != "running" or name in self._not_running:
-            self._note_down(name, t, status)
+            self._update_downtime(name, t, status)
         unready = self._unready.get(name)
         grace = self._grace.state(name, t) if status == "running" else "none"
         if view.status == status and view.unready == unready and view.grace == grace:
@@ -341,12 +344,12 @@ class NodeTracker:
         """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""
         if t <= self._wiped.get(node, inf):  # a sample can be journaled after a change that it precedes
             return False
-        if self._has_restarted_empty(node, t):
+        if self._has_restarted_since_wipe(node, t):
             return True
         is_from_old_process = node in self._awaiting_exit or t < self._starting.get(node, t)
         return not is_from_old_process and self._model_timeline.status(t, node) != "down"
 
-    def _has_restarted_empty(self, node: str, t: float) -> bool:
+    def _has_restarted_since_wipe(self, node: str, t: float) -> bool:
         """Return whether a node has restarted between the wipe of its disk and ``t``."""
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
@@ -355,7 +358,9 @@ class NodeTracker:
         lines = event.get("logged") or {}
         # Around a wipe, the lines of the old process cannot be told from those of the new one.
         usable = {
-            node: node_lines for node, node_lines in lines.items() if not self._has_restarted_empty(node, inf)
+            node: node_lines
+            for node, node_lines in lines.items()
+            if not self._has_restarted_since_wipe(node, inf)
         }
         self._memory.record_logged(t, usable)
         for node, facts in (event.get("skipped") or {}).items():
@@ -422,7 +427,7 @@ class NodeTracker:
         Sampling takes time, so that is a little after ``t``, except up to the steady state, when there are no
         faults.
         """
-        return t if t <= self._zero else t + BEFORE_S
+        return t if t <= self._steady_state_end else t + BEFORE_S
 
     def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
@@ -447,8 +452,8 @@ class NodeTracker:
             self._note_stop(node, t, commanded)
             return commanded
         # A fault has just released the node, so its grace begins, less any part that it has already used.
-        if node in self._commanded_out:
-            self._commanded_out.discard(node)
+        if node in self._stopped_by_fault:
+            self._stopped_by_fault.discard(node)
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
         if node in self._just_restarted and view is not None and not view.answers:
             return "starting"
@@ -478,10 +483,10 @@ class NodeTracker:
         """
         if status != "paused":
             self._grace_used_s.pop(node, None)
-        elif node not in self._commanded_out and node in self._grace_used_s:
+        elif node not in self._stopped_by_fault and node in self._grace_used_s:
             # The node counts as paused for a margin before and after the pause, in which its process runs.
             self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - self._starting.get(node, -inf)
-        self._commanded_out.add(node)
+        self._stopped_by_fault.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
         """Check whether a response at ``t`` shows that a node is back from its restart.
@@ -492,12 +497,13 @@ class NodeTracker:
         awaits_readiness = node in self._unready and node not in self._grace.limits
         return not (awaits_readiness or node in self._awaiting_exit) and t >= self._starting.get(node, t)
 
-    def _note_down(self, node: str, t: float, status: str) -> None:
+    def _update_downtime(self, node: str, t: float, status: str) -> None:
         """Open or close the node's interval of downtime when its status changes."""
         spans = self._memory.down.setdefault(node, [])
         if status == "running":
             self._not_running.discard(node)
-            spans[-1] = (spans[-1][0], t)
+            down_since, _ = spans[-1]
+            spans[-1] = (down_since, t)
         elif node not in self._not_running:
             self._not_running.add(node)
             spans.append((t, None))

@@ -77,7 +77,7 @@ class Violation:
         return min(map(self.causes.index, self.causes_of(leaf)), default=len(self.causes))
 
     def node_groups(self) -> list[tuple[str, str]]:
-        """Return (node names, deviation) for the first distinct deviations."""
+        """Return (node names, deviation) for the first distinct deviations, and one row for the rest."""
         groups: dict[str, list[str]] = {}
         for node, deviation in self.nodes.items():
             groups.setdefault(deviation, []).append(node)

@@ -214,7 +214,7 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
         interface_block, peer_block = (to_block, from_block) if by_source else (from_block, to_block)
         # A rate limit has one class, and so one netem, for each peer.
         class_count = len(links.blocks[peer_block]) if condition.rate_bit_s else 1
-        if any(condition[:6]):  # any impairment except the rate needs a netem
+        if condition.delay_s or condition.jitter_s or condition.per_packet:  # only these need a netem
             netems_by_block.setdefault(interface_block, []).append((condition, class_count))
     for block, netems in netems_by_block.items():
         has_several_netems = len(netems) > 1 or any(count > 1 for _, count in netems)

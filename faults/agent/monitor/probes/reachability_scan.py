@@ -228,7 +228,8 @@ class ReachabilityScanner:
 
     def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a pair whose first datagram is missing."""
-        _, loss_streak = self.tolerances.of(group.names[pair[0]], group.names[pair[1]])
+        sender, receiver = pair
+        _, loss_streak = self.tolerances.of(group.names[sender], group.names[receiver])
         # Send enough to reach the pair's consecutive-loss threshold, and at least one after local overload.
         return min(max(loss_streak - 1, int(local_loss)), _MAX_RETRIES)
 
@@ -277,7 +278,7 @@ class ReachabilityScanner:
 
 
 class _Arrivals:
-    """The senders (``numbers``) still missing at each receiver, except the receivers in ``far``."""
+    """The senders (``numbers``) still missing at each receiver, except the receivers in ``remote``."""
 
     def __init__(self, numbers: Sequence[int], remote: Container[int], mark: int) -> None:
         """Expect a datagram from every other node at each receiver whose index is not in ``remote``.

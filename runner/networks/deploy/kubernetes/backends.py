@@ -192,14 +192,15 @@ class NamespaceBackend(Backend):
         return Namespace(cluster, self.name, self.deploy.within.seconds())
 
     def _kubectl(self, *arguments: str) -> list[str]:
-        """Build a kubectl command for the trial's context and namespace. The first argument is the verb."""
+        """Build a kubectl command for the trial's context and namespace."""
+        verb, *verb_arguments = arguments
         context = self.network.place.get("context")
         return [
             "kubectl",
-            arguments[0],
+            verb,
             *([f"--context={context}"] if context else []),
             f"--namespace={self.name}",
-            *arguments[1:],
+            *verb_arguments,
         ]
 
     def _output(
@@ -313,7 +314,9 @@ class HelmBackend(NamespaceBackend):
         fails, try a server-side dry run in the agents' namespace; if that fails too, raise the first error.
         """
         capabilities = [f"--api-versions={version},{version}/{kind}" for version, kind in resources]
-        capabilities += [f"--kube-version={self._namespace.cluster.about()[0]}"] if resources else []
+        if resources:
+            server_version, _ = self._namespace.cluster.about()
+            capabilities.append(f"--kube-version={server_version}")
         try:
             self._rendered = self._chart.template(self.name, capabilities, meanwhile)
         except Missing:
