@@ -65,18 +65,27 @@ class Consensus(Transactions):
         self.ledger = self.ledger_type(self.network, len(config.names))
         self.tallies: dict[int, Tally] = {}
         self.pending: dict[str, Vote] = {}
+        """Target hash → a quorum of votes whose target or source block is still unknown."""
         self.best_link: Vote | None = None
         self.final_link: Vote | None = None
+        """``best_link`` and ``final_link`` are the votes that last justified and finalized a block."""
         self.recent: dict[str, Block] = {}
         self.version = 0
+        """Incremented whenever there is something new to gossip."""
         self.layer = 0
         self.proposed = self.acked = -1
+        """The last layers in which this node proposed and acked."""
         self.voted = 0
         self.voted_source = 0
+        """``voted`` and ``voted_source`` are the target and source layers of this node's last vote."""
         self.blank = True
+        """Whether this node lacks its vote history, as after a first start or a lost disk."""
         self.recall_after: int | None = None
+        """The layer after which votes count as fresh, for recovering the vote history."""
         self.recalled = 0
+        """A bitmap of the other nodes that cast fresh votes."""
         self.recalled_source = 0
+        """The highest source layer of the fresh votes."""
         self.own_bit = 1 << config.number
         self.all_bits = (1 << len(config.names)) - 1
 
@@ -230,9 +239,9 @@ class Consensus(Transactions):
         """
         if not self.blank:
             return True
-        _, blank = self.tally(target.layer).acks.get(target.hash, (0, 0))
+        _, blank_node_bits = self.tally(target.layer).acks.get(target.hash, (0, 0))
         has_too_few_fresh_votes = 3 * self.config.weight(self.recalled) < self.config.total
-        if has_too_few_fresh_votes and not self.has_quorum(blank):
+        if has_too_few_fresh_votes and not self.has_quorum(blank_node_bits):
             return False
         self.blank = False
         self.voted = max(self.voted, self.recall_after or 0)
@@ -374,6 +383,7 @@ class Consensus(Transactions):
         }
         # Prune the records of which tallies (``known``) and blocks (``has``) each peer already has.
         for link in self.links.values():
+            # A key of ``known`` is (kind, layer, ...).
             link.known = {key: bits for key, bits in link.known.items() if key[1] in self.tallies}
             if len(link.has) > 512:
                 link.has.clear()

@@ -74,8 +74,10 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
             undecided_s = 0.0
             continue
         undecided_s += closes - opens
+        # ``stall_s`` is the time that a check on progress needs to give a result.
         if flap_findings and undecided_s > max(frame.stall_s, frame.tolerate_s):
-            text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {flap_findings[-1].reason}"
+            timeline_s = closes - frame.zero
+            text = f"no result in the flaps up to {timeline_s:.1f} s: {flap_findings[-1].reason}"
             return unknown(text, "lengthen the flaps, or check the condition with 'always'")
     return None
 

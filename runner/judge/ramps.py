@@ -16,7 +16,7 @@ def covers_ramps(expression: That, occurrence: Occurrence, bystanders: Set[str],
     """Return whether a ``during`` window also covers the gradual onset and heal of a staggered fault.
 
     It does if the fault is a rolling one (``rolls``) or stops nodes, and no condition that is checked at
-    every sample may require the fault's full effect.
+    every sample may require the fault's full effect. ``bystanders`` are the nodes that it does not target.
     """
     if not (rolls or _stops_nodes(occurrence)):
         return False
@@ -39,11 +39,12 @@ def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Se
         or expression.bound.fact in (*GRAPH_FACTS, "degree")
     ):
         return True
-    # A stopped node is exempt, but a bound on other targets may describe the fault, as in 'version == v2'.
-    spares_targets = occurrence.step in (expression.but or ()) or (
-        expression.of and bystanders >= set(expression.of)
+    excludes_targets = occurrence.step in (expression.but or ()) or (
+        expression.of and set(expression.of) <= bystanders
     )
-    return not (spares_targets or _stops_nodes(occurrence))
+    # A bound on the fault's targets may describe its effect, as in 'version == v2', unless the fault stops
+    # them: stopped nodes are not checked.
+    return not (excludes_targets or _stops_nodes(occurrence))
 
 
 def ramp_caveats(occurrence: Occurrence, span: Span, common: Span) -> tuple[str, ...]:
@@ -52,7 +53,9 @@ def ramp_caveats(occurrence: Occurrence, span: Span, common: Span) -> tuple[str,
     The fault lasts for ``span``, but the window covers only ``common``, in which all its parts are active. A
     negligible difference gives no caveat.
     """
-    skipped_s = (span[1] - span[0]) - (common[1] - common[0])
+    fault_start, fault_end = span
+    window_start, window_end = common
+    skipped_s = (fault_end - fault_start) - (window_end - window_start)
     text = (
         f"some conditions were checked only while all of '{occurrence.name}' was active, "
         f"not in the {skipped_s:.1f} s of its onset and heal"

@@ -99,9 +99,11 @@ def _call_problems(node: Any) -> Iterator[str]:
         name, argument_count, functions = node["value"], len(node["children"]), signatures()
         if name not in functions:
             yield f"there is no function {name}() (available: {', '.join(sorted(functions))})"
-        elif argument_count < (arity := len(functions[name])) or (
-            argument_count > arity and not functions[name][-1].get("variadic")
-        ):
-            yield f"{name}() takes {arity} argument{'s' if arity > 1 else ''}, not {argument_count}"
+        else:
+            parameters = functions[name]
+            arity = len(parameters)
+            has_too_many = argument_count > arity and not parameters[-1].get("variadic")
+            if argument_count < arity or has_too_many:
+                yield f"{name}() takes {arity} argument{'s' if arity > 1 else ''}, not {argument_count}"
     for child in _children(node):
         yield from _call_problems(child)

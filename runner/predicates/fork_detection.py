@@ -21,7 +21,7 @@ class Branch:
     chain: dict[int, str] = field(default_factory=dict)
 
     def fork(self, other: Branch) -> int | None:
-        """Return the greatest height at which the two branches differ, or None."""
+        """Return the greatest height at which the two branches both have a hash and differ, or None."""
         shorter, longer = sorted((self.chain, other.chain), key=len)
         return max(
             (height for height, digest in shorter.items() if longer.get(height, digest) != digest),
@@ -49,8 +49,9 @@ class ReportedChain:
 
     def at(self, height: int) -> str | None:
         """Return the hash reported for a height, if any."""
-        if height >= self.tip[0]:
-            return self.tip[1] if height == self.tip[0] else None
+        tip_height, tip_hash = self.tip
+        if height >= tip_height:
+            return tip_hash if height == tip_height else None
         return self.chain.get(height)
 
     @property
@@ -69,13 +70,13 @@ def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     result = [Branch(members) for members in by_tip.values()]
     lowest = min(chain.lowest for chain in nodes.values())
     for height in range(max(height for height, _ in by_tip), lowest - 1, -1):
-        if len(result) == 1 or _settled(result):
+        if len(result) == 1 or _all_pairs_forked(result):
             break
         result = _merge_at_height(height, result, nodes)
     return sorted(result, key=lambda branch: -len(branch.nodes))
 
 
-def _settled(branches: list[Branch]) -> bool:
+def _all_pairs_forked(branches: list[Branch]) -> bool:
     """Return whether the search can stop, because every pair of branches has a known fork.
 
     With more than four branches, the pairs are not tested and the result is False.
@@ -98,10 +99,13 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
             continue
         branch.chain[height] = digest
         same_hash = by_hash.setdefault(digest, [])
+        # A shared empty slot does not show that two branches are the same chain.
         joinable = (
             other
             for other in same_hash
-            if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch)
+            if digest != EMPTY
+            and other.fork(branch) is None
+            and _is_recent_enough(height, nodes, other, branch)
         )
         if (same_chain := next(joinable, None)) is not None:
             same_chain.merge(branch)
@@ -111,14 +115,19 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
     return result
 
 
-def _near(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
+def _is_recent_enough(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
     """Check whether a common block at ``height`` is recent enough to merge two branches.
 
     It must be within ``lag`` of some reporter's tip. Alternatively, each branch must have a reporter whose
     height at the previous sample (``before``) was not above it.
     """
     # For each branch, the chains of the nodes that reported this height.
-    sides = [[chain for n in branch.nodes if (chain := nodes[n]).at(height) is not None] for branch in (a, b)]
-    if any(height >= chain.tip[0] - chain.lag for side in sides for chain in side):
+    chains_by_branch = [
+        [chain for n in branch.nodes if (chain := nodes[n]).at(height) is not None] for branch in (a, b)
+    ]
+    if any(height >= chain.tip[0] - chain.lag for chains in chains_by_branch for chain in chains):
         return True
-    return all(any(chain.before is not None and height >= chain.before for chain in side) for side in sides)
+    return all(
+        any(chain.before is not None and height >= chain.before for chain in chains)
+        for chains in chains_by_branch
+    )

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _EDGE_S = 0.25
 """Writes acknowledged this close to the edge of an interval may have been read outside it."""
-_OLD_ENOUGH = 10
+_MIN_UNREAD_WRITES = 10
 
 
 def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
@@ -128,6 +128,6 @@ def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     )
     unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
     # Require both a long silence and many writes that were acknowledged during it.
-    if until - last_read > load.timeout + STOPPED_S and unread >= _OLD_ENOUGH:
+    if until - last_read > load.timeout + STOPPED_S and unread >= _MIN_UNREAD_WRITES:
         text = f"nothing was read back since {view.at(last_read)}, although {unread} writes were acknowledged"
         yield Gap(text, "check the workload's 'read' request")

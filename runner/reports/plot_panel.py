@@ -79,12 +79,12 @@ class Row:
         return any(value is None for point in cells for value in (point.middle, point.high, *point.each))
 
     def uncensored(self) -> list[float]:
-        """Return the plotted values, except the censored ones."""
+        """Return the plotted medians, confidence bounds and trial values, except the censored ones."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return [
             value
-            for point in cells
-            for value in (point.middle, point.low, point.high, *point.each)
+            for cell in cells
+            for value in (cell.middle, cell.low, cell.high, *cell.each)
             if value is not None
         ]
 
@@ -148,7 +148,7 @@ def draw(
     on.line(left, bottom, right, bottom)
     on.line(left, frame_top, left, bottom)
     _draw_y_title(on, row.measured, x, frame_top, bottom)
-    _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
+    _draw_x_axis(on, axis, bottom, (left + right) / 2, rotate_labels=turn)
     # Shift the series sideways around each x value, so that their markers do not overlap.
     series_spacing = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for position, (style, cells) in enumerate(panel.series):
@@ -166,20 +166,22 @@ def _draw_y_title(drawing: Drawing, title: str, x: float, top: float, bottom: fl
         drawing.text(x + 10 + 11 * number, (top + bottom) / 2, line, turn=-90)
 
 
-def _draw_x_axis(drawing: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
+def _draw_x_axis(
+    drawing: Drawing, axis: XAxis, bottom: float, title_x: float, *, rotate_labels: bool
+) -> None:
     """Draw the x-axis ticks and title, skipping labels that would overlap."""
     next_free_x = -math.inf
     for text, position in sorted(axis.positions.items(), key=lambda pair: pair[1]):
         drawing.line(position, bottom, position, bottom + 4)
-        if turn:
+        if rotate_labels:
             drawing.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
             continue
         half_width = len(axis.labels[text]) * CHAR_WIDTH / 2
         if position - half_width > next_free_x:
             drawing.text(position, bottom + 14, axis.labels[text])
             next_free_x = position + half_width + 3
-    if not turn:
-        drawing.text(middle, bottom + 28, axis.name)
+    if not rotate_labels:
+        drawing.text(title_x, bottom + 28, axis.name)
 
 
 def _draw_series(

@@ -243,6 +243,7 @@ def _plain_values(fields: Mapping[str, str | SecretFields] | None) -> dict[str, 
 def _log_facts(pattern: str | None) -> dict[str, str]:
     """Return a log pattern's named groups as facts, or no facts if the pattern is invalid."""
     try:
+        # In a scenario, "$$" is an escaped "$".
         return {name: name for name in groups((pattern or "").replace("$$", "$"))}
     except re.error:
         return {}
@@ -366,8 +367,8 @@ def all_presets() -> dict[str, Preset]:
 
 def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
-    # A helper group does not inherit the network's queries.
-    queries = group.observe if group.observe is not None or group.helper else network.observe
+    inherits_queries = group.observe is None and not group.helper
+    queries = network.observe if inherits_queries else group.observe
     if queries:
         return queries
     return (DEVNET,) if group.use == "devnet" else ()

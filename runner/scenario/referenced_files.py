@@ -67,15 +67,15 @@ def references(scenario: Scenario) -> list[Reference]:
             if keys[-1] in _PATHS:  # plain paths, as opposed to a command line
                 paths = [resolved for word in words if os.path.exists(resolved := _absolute(word, folder))]
             else:
-                search_path = is_release and keys[-1] == "run"
-                command_files = CommandFiles(words, folder, search=search_path, python_path=python_path)
+                is_node_command = is_release and keys[-1] == "run"
+                command_files = CommandFiles(words, folder, search=is_node_command, python_path=python_path)
                 paths = sorted(command_files.files)
                 # Variables such as PATH also name system folders.
                 if is_release and {"setup", "deploy"}.isdisjoint(keys):
                     folders.update(
                         used_folder
                         for used_folder in command_files.folders
-                        if search_path or used_folder.startswith(f"{folder}/")
+                        if is_node_command or used_folder.startswith(f"{folder}/")
                     )
             for path in paths:
                 if is_release:

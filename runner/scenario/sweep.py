@@ -26,7 +26,7 @@ def cells_to_check(values: Mapping[str, Sequence[str]]) -> list[dict[str, str]]:
 def read_sweep(
     raw: Any, parameters: Mapping[str, Any], words: Mapping[Loc, str], report: Report
 ) -> Mapping[str, tuple[str, ...]]:
-    """Return each swept parameter's values, as written."""
+    """Return each swept parameter's values as written; ``words`` has their source text by location."""
     if raw is None:
         return {}
     if not isinstance(raw, dict):

@@ -51,22 +51,22 @@ class Observation:
         self._helpers = [name for group in scenario.network.groups if group.helper for name in group.members]
         self._folder = Path(scenario.folder)
         self._queries = queries.build_queries(scenario, names)
-        self._round_s = queries.sampling_interval_s(self._queries)
+        self._sampling_interval_s = queries.sampling_interval_s(self._queries)
         self._sampler = Sampler(names, self._queries)
         self._schedule = HeightSchedule(self._sampler.records)
         self._last_sample_at = 0.0
         self._watched = _watched(scenario)
-        self._planned: dict[str, float] = {}
+        self._planned_starts: dict[str, float] = {}
         """Fault → its start."""
-        self._starts: dict[str, float] = {}
-        self._ends: dict[str, float] = {}
+        self._pending_starts: dict[str, float] = {}
+        self._pending_ends: dict[str, float] = {}
         """The starts and ends that no sample has passed yet."""
         self._started = False
         all_queries = [query for node_queries in self._queries.values() for query in node_queries]
-        self._sent: list[dict[str, Any]] = []
-        self._templates: list[dict[str, Any]] = []
-        """The entries of ``_sent`` that take facts as parameters."""
-        self._bound: dict[str, dict[str, Any]] = {}
+        self._sent_entries: list[dict[str, Any]] = []
+        self._parameterized_entries: list[dict[str, Any]] = []
+        """The entries of ``_sent_entries`` that take facts as parameters."""
+        self._sent_fact_fields: dict[str, dict[str, Any]] = {}
         """Query key → the fields with those facts, as the monitor process has them."""
         self._credential_errors: dict[str, str] = {}
         """Query key → why its credentials are unavailable."""
@@ -93,16 +93,18 @@ class Observation:
         """
         if not self._started:
             self._substitute_variables(driver)
-        self._sent = self._entries(driver)
+        self._sent_entries = self._entries(driver)
         parameterized_keys = {
             query.key for node_queries in self._queries.values() for query in node_queries if query.parameters
         }
-        self._templates = [entry for entry in self._sent if entry["key"] in parameterized_keys]
-        self._bound = self._bind_facts()
+        self._parameterized_entries = [
+            entry for entry in self._sent_entries if entry["key"] in parameterized_keys
+        ]
+        self._sent_fact_fields = self._bind_facts()
         driver.link.request(
             "observe",
-            eye=True,
-            every=self._round_s,
+            eye=True,  # address the monitor processes
+            every=self._sampling_interval_s,
             fetch=list(self._requests().values()),
             sockets=True,
             udp=self._udp_request(),
@@ -115,12 +117,14 @@ class Observation:
         records = self._sampler.records
         return {
             entry["key"]: fact_parameters.bind(entry, records[entry["node"]].facts)
-            for entry in self._templates
+            for entry in self._parameterized_entries
         }
 
     def _requests(self) -> dict[str, dict[str, Any]]:
         """Return the current query definitions by key."""
-        return {entry["key"]: entry | self._bound.get(entry["key"], {}) for entry in self._sent}
+        return {
+            entry["key"]: entry | self._sent_fact_fields.get(entry["key"], {}) for entry in self._sent_entries
+        }
 
     def _udp_request(self) -> dict[str, Any] | None:
         """Return the monitor's UDP settings: automatic by default, or None if the scenario disables UDP."""
@@ -150,9 +154,13 @@ class Observation:
             substitute = substitutions[node.name]
             for query in (query for query in self._queries[node.name] if query.is_polled):
                 try:
-                    entry = queries.fetch_entry(query, self._round_s, self._folder, node.address, substitute)
+                    entry = queries.fetch_entry(
+                        query, self._sampling_interval_s, self._folder, node.address, substitute
+                    )
                 except CredentialUnavailable as error:
-                    entry = queries.entry_without_credentials(query, self._round_s, node.address, substitute)
+                    entry = queries.entry_without_credentials(
+                        query, self._sampling_interval_s, node.address, substitute
+                    )
                     entry |= queries.descriptor_fields(query.spec, self._folder)
                     self._credential_errors[query.key] = str(error)
                 except command_variables.UnknownVariable as error:
@@ -194,22 +202,23 @@ class Observation:
         start, so that the blocks from that time are saved too.
         """
         event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
-        if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
+        if event["event"] == "run" and event.get("led"):
+            # ``led`` marks an experiment. It states its expectations later, so watch what they may need.
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
             self._watched = WatchedFacts(prefixes, frozenset({"head"}))
-        elif event["event"] in ("steady", "anew"):
-            self._starts["(steady state)"] = event["t"]
+        elif event["event"] in ("steady", "anew"):  # ``anew``: a new experiment on the same network
+            self._pending_starts["(steady state)"] = event["t"]
         elif event["event"] == "step":
             name = event["trial"]
-            if self._planned.get(name) != event["start"]:
-                self._planned[name] = self._starts[name] = event["start"]
-            self._ends[name] = math.inf if event["end"] is None else event["end"]
+            if self._planned_starts.get(name) != event["start"]:
+                self._planned_starts[name] = self._pending_starts[name] = event["start"]
+            self._pending_ends[name] = math.inf if event["end"] is None else event["end"]
         elif event["event"] == "started" and event.get("why") != "first":
             self._sampler.restarted(event["node"], event["t"])
 
     def _update_anchors(self, t: float) -> None:
         """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
-        started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
+        started, ended = _pop_before(self._pending_starts, t), _pop_before(self._pending_ends, t)
         if not (started or ended):
             return
         for record in self._sampler.records.values():
@@ -254,12 +263,14 @@ class Observation:
 
         With ``swept``, every sample includes a reachability scan.
         """
-        if self._has_auth_failure and self._entries(driver) != self._sent:
+        if self._has_auth_failure and self._entries(driver) != self._sent_entries:
             self.begin(driver, swept=swept)
-        bound = self._bind_facts()
-        if changed := {key: fields for key, fields in bound.items() if fields != self._bound[key]}:
+        fact_fields = self._bind_facts()
+        if changed := {
+            key: fields for key, fields in fact_fields.items() if fields != self._sent_fact_fields[key]
+        }:
             _send(driver, "amend", changed)
-            self._bound = bound
+            self._sent_fact_fields = fact_fields
         if heights := self._schedule.choose(self._last_sample_at):
             _send(driver, "heights", heights)
 
@@ -267,6 +278,7 @@ class Observation:
 def _send(driver: Driver, action: str, by_key: Mapping[str, Any]) -> None:
     """Send an update of some queries to the monitor processes; a late reply is not an error."""
     try:
+        # ``eye`` addresses the monitor processes instead of the agents.
         driver.link.request(action, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
     except LinkError as error:
         if error.kind != "late":  # a busy monitor process still handles the request later

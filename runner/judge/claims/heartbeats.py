@@ -75,13 +75,13 @@ class Heartbeats:
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
                 if passing and leak_to > leak_from:
                     # Report the whole time in which they passed during the fault, without the tolerances.
-                    span = max(since, start), min(until, end)
-                    text = f"packets passed {self.name} {format_span(*span, index.start)}"
+                    passed_from, passed_to = max(since, start), min(until, end)
+                    text = f"packets passed {self.name} {format_span(passed_from, passed_to, index.start)}"
                     yield Evidence(
                         f"heartbeats {self.name}",
                         f"none while '{occurrence}' is active",
                         f"{text} while '{occurrence}' should have been active",
-                        span[0],
+                        passed_from,
                         False,
                     )
 
@@ -113,9 +113,10 @@ Kind = TypeVar("Kind", bound=Heartbeats)
 
 def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
     """Merge periods in which a node pair was cut if only the timing tolerance separates them."""
+    max_gap_s = 2 * TOLERANCE_S + 0.1  # each period was shortened by the tolerance at both ends
     merged: list[tuple[float, float]] = []
     for start, end in spans:
-        if merged and start - merged[-1][1] <= 2 * TOLERANCE_S + 0.1:
+        if merged and start - merged[-1][1] <= max_gap_s:
             merged[-1] = (merged[-1][0], end)
         else:
             merged.append((start, end))
@@ -128,10 +129,11 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
     A node pair is excluded if other faults also cut it before and after this fault. If that excludes every
     pair, all are returned.
     """
+    just_before, after_heal = start - 0.01, end + 2 * TOLERANCE_S
     exclusive = [
         heartbeats
         for heartbeats in cut
-        if not (heartbeats.is_cut(start - 0.01) and heartbeats.is_cut(end + 2 * TOLERANCE_S))
+        if not (heartbeats.is_cut(just_before) and heartbeats.is_cut(after_heal))
     ]
     return exclusive or list(cut)
 
@@ -143,6 +145,7 @@ def verify_heal(
 
     Return the result (None if unknown), the time at which the last of them resumed, and the problem, if any.
     """
+    # For each node pair, ``t`` is the time from which no fault cuts it.
     uncut = [(heartbeats, t) for heartbeats in watched if (t := heartbeats.free_from(end)) is not None]
     if not uncut:
         return (
@@ -154,7 +157,7 @@ def verify_heal(
         )
     # Pairs that other faults still cut can only be checked later, so they are a fallback.
     checked = [(heartbeats, t) for heartbeats, t in uncut if t == end] or uncut
-    resume_times = [heartbeats.first(True, t, index.last_t) for heartbeats, t in checked]
+    resume_times = [heartbeats.first(through=True, start=t, end=index.last_t) for heartbeats, t in checked]
     not_resumed = [
         (heartbeats, t)
         for (heartbeats, t), resumed_at in zip(checked, resume_times, strict=True)

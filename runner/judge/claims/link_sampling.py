@@ -63,10 +63,11 @@ def chosen_pairs(
     nodes that are ``together`` (on one host) can be measured.
     """
     order = {node: i for i, node in enumerate(total.nodes)}
-    blocks, shaped = total.on_links(LinkCondition)
+    blocks, condition_by_link = total.on_links(LinkCondition)
     sorted_blocks = [sorted(b, key=order.__getitem__) for b in blocks]
     pairs_by_link: dict[tuple[int, int], list[Pair]] = {}
-    shuffled_links = random.Random(seed).sample(list(shaped), len(shaped))
+    shuffled_links = random.Random(seed).sample(list(condition_by_link), len(condition_by_link))
+    # A link is (source index, destination index) into ``blocks``, the groups of nodes.
     for i, j in shuffled_links:
         # Stop once enough links have a pair.
         if sum(map(bool, pairs_by_link.values())) == MAX_PAIRS:
@@ -97,7 +98,9 @@ class Request:
     @property
     def lasts_s(self) -> float:
         """The maximum duration of the measurement."""
-        bandwidth_test_s = 0.0 if self.rate is None else _trains_s(len(self.pairs), self.rate, self.wait_s)
+        bandwidth_test_s = (
+            0.0 if self.rate is None else _bandwidth_test_s(len(self.pairs), self.rate, self.wait_s)
+        )
         return self.over_s + self.wait_s + bandwidth_test_s
 
     @property
@@ -115,7 +118,8 @@ def requests(
     """
     pairs_by_host_and_rate: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        pairs_by_host_and_rate.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
+        _, receiver = pair
+        pairs_by_host_and_rate.setdefault((host_of(receiver), condition.rate_bit_s), []).append(pair)
     planned = []
     for (_, rate), pairs in pairs_by_host_and_rate.items():
         max_delay_s = max(
@@ -124,7 +128,7 @@ def requests(
         wait_s = WAIT_S + 2 * max_delay_s
         # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
         available_s = (
-            room_s - max_delay_s - (0.0 if rate is None else _trains_s(len(pairs), rate, max_delay_s))
+            room_s - max_delay_s - (0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, max_delay_s))
         )
         # Send the full number of packets as fast as the rate limits allow, or fewer if the time is too short.
         duration_s = min(available_s, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
@@ -134,7 +138,7 @@ def requests(
     return planned
 
 
-def _trains_s(pairs: int, rate: float, wait_s: float) -> float:
+def _bandwidth_test_s(pairs: int, rate: float, wait_s: float) -> float:
     """Return the seconds that the bandwidth test's packet bursts take for this number of node pairs."""
     burst_s = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
     # Pairs are tested in rounds, with as many at once as the total bandwidth of the test allows.
@@ -170,16 +174,16 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
         model_blocks, shaped = model.on_links(LinkCondition)
         block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
         tolerances_by_link = {
-            link: (_slack(condition), _loss_run(condition)) for link, condition in shaped.items()
+            link: (_longest_transit_s(condition), _loss_run(condition)) for link, condition in shaped.items()
         }
         model_block_index = [block_of[block[0]] for block in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
-            # A block with a single node has no link to itself.
-            if (i != j or len(blocks[i]) > 1) and (
-                tolerances := tolerances_by_link.get((model_block_index[i], model_block_index[j]))
-            ):
+            if i == j and len(blocks[i]) <= 1:
+                continue  # a single node has no link to itself
+            if tolerances := tolerances_by_link.get((model_block_index[i], model_block_index[j])):
+                model_transit_s, model_loss_run = tolerances
                 transit_s, loss_run = worst.get((i, j), (0.0, 1))
-                worst[i, j] = max(transit_s, tolerances[0]), max(loss_run, tolerances[1])
+                worst[i, j] = max(transit_s, model_transit_s), max(loss_run, model_loss_run)
     pairs = [
         [i, j, round(transit_s, 6), loss_run]
         for (i, j), (transit_s, loss_run) in worst.items()
@@ -188,7 +192,7 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     return {"blocks": blocks, "pairs": pairs}
 
 
-def _slack(link: LinkCondition) -> float:
+def _longest_transit_s(link: LinkCondition) -> float:
     """Return the longest transit time of a packet on a link, in seconds."""
     return link.delay_s + link.jitter_s + (QUEUE_S if link.rate_bit_s else 0.0)
 

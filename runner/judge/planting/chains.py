@@ -41,7 +41,7 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
     first: dict[str, Any] = {}
     for t, node in samples.replay(events, nodes):
         # Before ``at``, keep each node's latest values. If there were none, take the first ones after it.
-        if "facts" in node.entry and (t < at or not latest.keys() | first.keys()):
+        if "facts" in node.entry and (t < at or not (latest or first)):
             for fact, value in _progress(node, counters).items():
                 if t < at:
                     latest.setdefault(fact, {})[node.name] = value
@@ -52,10 +52,10 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
             for fact in changed_facts.keys() - latest.keys() - first.keys():
                 if isinstance(changed_facts[fact], list | tuple) and is_point(changed_facts[fact]):
                     first[fact] = changed_facts[fact]
-    return first | {fact: max(values.values(), key=_rank) for fact, values in latest.items()}
+    return first | {fact: max(values.values(), key=_height_or_zero) for fact, values in latest.items()}
 
 
-def _rank(value: Any) -> float:
+def _height_or_zero(value: Any) -> float:
     """Return the height of a point or number for sorting; 0 for any other value."""
     return _height(value) or 0.0
 
@@ -116,15 +116,18 @@ class Ceiling:
         limit = self.limits.get(fact)
         if not isinstance(limit, list | tuple):
             return blocks
-        kept = [block for block in blocks if block[0] <= limit[0]]
-        if key != "points" and len(kept) < len(blocks) and all(block[0] != limit[0] for block in kept):
+        limit_height = limit[0]  # the limit and the blocks are [height, hash]
+        kept = [block for block in blocks if block[0] <= limit_height]
+        if key != "points" and len(kept) < len(blocks) and all(block[0] != limit_height for block in kept):
             kept.append(limit)
         return kept
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the facts that are held at their limit, and the entry without higher blocks."""
         limited = {
-            fact: limit for fact, limit in self.limits.items() if _rank(node.facts.get(fact)) > _rank(limit)
+            fact: limit
+            for fact, limit in self.limits.items()
+            if _height_or_zero(node.facts.get(fact)) > _height_or_zero(limit)
         }
         self.changed.update(limited)
         if isinstance(age := node.facts.get("block_age"), int | float):
@@ -149,6 +152,7 @@ def stop(
     The samples, the final audit and the workloads are all changed. ``counters`` names further numeric facts
     that rise with the chain.
     """
+    # ``layers`` lists the nodes of each chain layer. Nodes in the same layers share one ceiling.
     nodes_by_layers: dict[tuple[bool, ...], list[str]] = {}
     for node in nodes:
         nodes_by_layers.setdefault(tuple(node in layer for layer in layers), []).append(node)
@@ -182,10 +186,10 @@ class Rollback:
         self.ceiling = Ceiling({})
         self.began: float | None = None
         self.is_observed = False
-        self._at, self._counters, self._lasting = at, counters, is_permanent
+        self._at, self._counters, self._is_permanent = at, counters, is_permanent
         self._reported: dict[str, list[Any]] = {}
         self._previous: dict[str, Any] = {}
-        self._done: set[str] = set()
+        self._rolled_back_facts: set[str] = set()
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the facts that are rolled back in this sample, and the node's entry."""
@@ -199,31 +203,37 @@ class Rollback:
             # At its first poll from the onset on, cap a fact at an earlier value. Unless the rollback is
             # permanent, lift the cap at the next poll.
             if t >= self._at and node.was_polled(fact):
-                if fact in self._done and not self._lasting:
+                if fact in self._rolled_back_facts and not self._is_permanent:
                     limits.pop(fact, None)
-                elif fact not in self._done and fact in previous_facts and (lower := _lower(reported, value)):
-                    limits[fact] = lower[0]
+                elif (
+                    fact not in self._rolled_back_facts
+                    and fact in previous_facts
+                    and (lower := _rollback_value(reported, value)) is not None
+                ):
+                    limits[fact] = lower
                     self.began = self.began or t
-                    self._done.add(fact)
+                    self._rolled_back_facts.add(fact)
             if not reported or reported[-1] != value:
                 reported.append(value)
         if not limits:
             return {}, node.entry
         limited, entry = self.ceiling.apply(t, node)
-        return limited, entry if self._lasting else node.entry
+        return limited, entry if self._is_permanent else node.entry
 
 
-def _lower(reported: list[Any], current: Any) -> list[Any]:
-    """Return, as a list of at most one, the latest value below both the previous and the current one.
+def _rollback_value(reported: list[Any], current: Any) -> Any | None:
+    """Return the latest value below both the previous and the current one, or None.
 
     ``reported`` holds a fact's earlier values. If a numeric fact has no such value, use one less than the
     lower of the two.
     """
-    upper_bound = min(_rank(reported[-1]), _rank(current)) if reported else 0
-    earlier = [value for value in reported if _rank(value) < upper_bound][-1:]
-    return earlier or (
-        [upper_bound - 1] if upper_bound >= 1 and not isinstance(current, list | tuple) else []
-    )
+    upper_bound = min(_height_or_zero(reported[-1]), _height_or_zero(current)) if reported else 0
+    earlier = [value for value in reported if _height_or_zero(value) < upper_bound]
+    if earlier:
+        return earlier[-1]
+    if upper_bound >= 1 and not isinstance(current, list | tuple):
+        return upper_bound - 1
+    return None
 
 
 def roll_back(

@@ -63,6 +63,7 @@ class Membership:
 
     def at(self, t: float) -> Members:
         """Return the possible membership at ``t``."""
+        # The result is constant between two of ``times``. Their count invalidates it after a new event.
         key = bisect_right(self.times, t), len(self.times)
         if key not in self._cache:
             self._cache[key] = self._members(t)

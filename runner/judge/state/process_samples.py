@@ -30,9 +30,12 @@ class ProcessSamples:
     """Each change, with the index into ``times`` at which it was first seen."""
 
     def add(self, state: str | None, born: float | None) -> None:
-        """Record a change at the latest sample. If ``state`` is None, only ``born`` changed."""
-        last = self._changes[-1][1].state if self._changes else ""
-        sample = ProcessSample(self.times[-1], last if state is None else state, born)
+        """Record a change at the latest sample.
+
+        ``born`` is the start time of the oldest process. If ``state`` is None, only ``born`` changed.
+        """
+        last_state = self._changes[-1][1].state if self._changes else ""
+        sample = ProcessSample(self.times[-1], last_state if state is None else state, born)
         self._changes.append((len(self.times) - 1, sample))
 
     @property

@@ -32,7 +32,7 @@ class HostProbes:
 
     def __init__(self, execute: Callable[[str], socket.socket]) -> None:
         self._execute = execute
-        self._reached: set[str] = set()
+        self._attempted_hosts: set[str] = set()
         """Hosts with an earlier connection attempt; the first attempt needs no probe."""
         self._probes: dict[str, tuple[ExecStream, float]] = {}
 
@@ -42,8 +42,8 @@ class HostProbes:
         A probe runs a no-op command on the host in the background. Each call collects a finished probe, and
         starts the next unless that one failed. A host's first connection attempt needs no probe.
         """
-        if host not in self._reached:
-            self._reached.add(host)
+        if host not in self._attempted_hosts:
+            self._attempted_hosts.add(host)
             return ""
         probe, started_at = self._probes.get(host, (None, 0.0))
         reason = ""
@@ -53,15 +53,15 @@ class HostProbes:
                 return ""
             if is_fresh:
                 reason = dial_failure(str((probe.status or {}).get("message", "")))
-            self._end(host)
-        return reason or self._begin(host)
+            self._close_probe(host)
+        return reason or self._start_probe(host)
 
     def end(self) -> None:
         """Cancel all probes."""
         for host in list(self._probes):
-            self._end(host)
+            self._close_probe(host)
 
-    def _begin(self, host: str) -> str:
+    def _start_probe(self, host: str) -> str:
         """Start a probe. If the request itself fails to dial, return why, to avoid a second wait."""
         try:
             stream = ExecStream(self._execute(host))
@@ -71,7 +71,7 @@ class HostProbes:
         self._probes[host] = stream, time.monotonic()
         return ""
 
-    def _end(self, host: str) -> None:
+    def _close_probe(self, host: str) -> None:
         """Abort a host's probe, and close its output pipe."""
         probe, _ = self._probes.pop(host)
         probe.end()

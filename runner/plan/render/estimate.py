@@ -38,22 +38,23 @@ def estimate(plan: Plan) -> Estimate:
 
     The result also has the assumptions behind these times, and the steps that the planner rejects at them.
     """
-    estimated, tried = worst_case_plan(plan), set(plan.next_draws)
+    estimated = worst_case_plan(plan)
+    tried = set(plan.next_draws)  # skip the open steps that have already had an occurrence
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
-    while due := {
+    while start_by_step := {
         name: at_s
         for name in estimated.open_steps
         if name not in tried and (at_s := _start_s(estimated, name)) is not None
     }:
-        name = min(due, key=due.__getitem__)
+        name = min(start_by_step, key=start_by_step.__getitem__)
         tried.add(name)
         try:
-            started = planner.activate(estimated, name, due[name])
+            started = planner.activate(estimated, name, start_by_step[name])
         except PlanError as error:
             rejected[name] = str(error)
             continue
-        if started.index.by_name(name):  # otherwise its targets depend on facts
+        if started.index.by_name(name):  # it has no occurrence yet if its targets depend on facts
             estimated = worst_case_plan(started)
             assumptions += _assumptions(estimated, name)
             assumptions += [WORST_CASE_NOTE] if estimated.open_steps != started.open_steps else []

@@ -115,7 +115,8 @@ def _program_lines(plan: Plan, width: int) -> Iterator[str]:
     """List the external programs, except activities, which are shown with their steps."""
     when = {"probe": "polled once a second", "rollback": "at the end", "control": "around each activity"}
     when["workload"] = "one process per node"
-    for program in {(program.kind, program.runs): program for program in plan.scenario.programs}.values():
+    unique_by_command = {(program.kind, program.runs): program for program in plan.scenario.programs}
+    for program in unique_by_command.values():
         if program.kind != "activity":
             text = f"{program.kind} {program.name}: {program.runs}, {when.get(program.kind, 'at the start')}"
             yield from _wrapped(text, "  ", width)
@@ -224,6 +225,7 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
     marks a momentary fault.
     """
     end = scale.end_s if occurrence.end_s is None else occurrence.end_s
+    # ``beside`` marks a fault that runs outside the agents, such as a request, and reports its own end.
     if not occurrence.fault.momentary or occurrence.fault.beside:
         for column in range(scale.column(occurrence.start_s), scale.column(end)):
             bar[column] = "·"

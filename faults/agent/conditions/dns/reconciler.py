@@ -79,6 +79,7 @@ class DnsDropTable(LeasedTable):
 
     def __init__(self, node: Node, undo: UndoLog) -> None:
         comment = _owner_comment(Owner.name)
+        # ``rules`` and ``kept`` only name the table in messages.
         super().__init__(TABLE, comment, node.location, node.name, rules=f"of {TABLE}", kept=TABLE)
         self._undo = undo
         self._undo_record = 0
