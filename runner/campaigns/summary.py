@@ -28,6 +28,7 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
     scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
     for record, labels in labelled:
         scenarios.setdefault(record.scenario, []).append((record, labels))
+    # ``_label_inputs`` can add labels in place, so it must run before the records are grouped.
     warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
     for name, runs in scenarios.items():
         warnings += [f"{name}: {text}" for text in _measurement_warnings([run for run, _ in runs])]
@@ -36,14 +37,13 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         groups.setdefault(key, []).append(record)
         values[key] = labels
     factors = varied_factors(values.values())
-    order = sorted(
-        groups,
-        key=lambda key: (
-            groups[key][0].scenario,
-            groups[key][0].undisturbed,
-            [factor.index_of(values[key].get(factor.name, "")) for factor in factors],
-        ),
-    )
+
+    def sort_key(group_key: Hashable) -> tuple[Any, ...]:
+        first_record, group_labels = groups[group_key][0], values[group_key]
+        positions = [factor.index_of(group_labels.get(factor.name, "")) for factor in factors]
+        return first_record.scenario, first_record.undisturbed, positions
+
+    order = sorted(groups, key=sort_key)
     return {
         "schema": SCHEMA,
         "groups": [_summarize_group(groups[key], values[key]) for key in order],
@@ -122,11 +122,14 @@ def _measurement_warnings(runs: Sequence[RunRecord]) -> list[str]:
     # Only trials that recover end early, so a group of their own would always show 100%.
     if brief_count := sum(run.is_brief for run in runs):
         warnings.append(f"'brief' ended {brief_count} of {len(runs)} trials early: {BRIEF}")
-    spreads = [run.verdict.propagation.values() for run in runs if _has_figures(run)]
-    if partial := sum(any(stats.get("incomplete_logs") for stats in of_trial) for of_trial in spreads):
+    propagation_by_trial = [run.verdict.propagation.values() for run in runs if _has_figures(run)]
+    incomplete_count = sum(
+        any(stats.get("incomplete_logs") for stats in trial) for trial in propagation_by_trial
+    )
+    if incomplete_count:
         warnings.append(
-            f"in {partial} of {len(spreads)} trials, delivery and propagation times leave out "
-            "nodes whose logs were incomplete"
+            f"in {incomplete_count} of {len(propagation_by_trial)} trials, delivery and propagation times "
+            "leave out nodes whose logs were incomplete"
         )
     return warnings
 

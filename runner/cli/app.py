@@ -59,14 +59,14 @@ class _Commands(TyperGroup):
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         """Write one section per task. Typer's own panels need Rich, which is slow to import."""
         width = max(map(len, COMMANDS))
-        limit = formatter.width - width - 6
+        help_width = formatter.width - width - 6  # leave room for the indent and the column spacing
         for title, names in GROUPS.items():
             listed = [name for name in names if name in self.commands]
             if listed:
                 with formatter.section(title):
                     formatter.write_dl(
                         [
-                            (name.ljust(width), self.commands[name].get_short_help_str(limit))
+                            (name.ljust(width), self.commands[name].get_short_help_str(help_width))
                             for name in listed
                         ]
                     )

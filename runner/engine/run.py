@@ -131,7 +131,11 @@ def run_scenario(
     with (
         stop or Stop() as stopping,
         LiveRun(
-            *(plan, directory, options.lease_s, listener, stopping),
+            plan,
+            directory,
+            options.lease_s,
+            listener,
+            stopping,
             led=options.led,
             stays=options.keep == "always",
             early=options.early,
@@ -192,7 +196,7 @@ def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
         return []
     if verdict.verdict != "held" and not live.stop.is_requested and (text := live.deployment.keep()):
         live.announce(text)
-    return live.deployment.remove()
+    return live.deployment.remove()  # does nothing after ``keep``
 
 
 def _refused(error: PreflightError | Missing, leftovers: list[str], directory: RunDirectory) -> Outcome:

@@ -89,12 +89,13 @@ class SteadyStateWait:
 
 def _requirements(scenario: Scenario) -> str:
     """Describe the conditions of the ``before`` expectations, with their deadlines."""
-    return "; and ".join(
-        f"{_describe_condition(expectation.that)} within "
-        f"{format_time(within_and_hold(expectation, scenario.network.units)[0])}"
-        for expectation in scenario.expect
-        if expectation.phase == "before"
-    )
+    requirements = []
+    for expectation in scenario.expect:
+        if expectation.phase == "before":
+            condition = _describe_condition(expectation.that)
+            within_s, _ = within_and_hold(expectation, scenario.network.units)
+            requirements.append(f"{condition} within {format_time(within_s)}")
+    return "; and ".join(requirements)
 
 
 def _describe_condition(expression: That) -> str:

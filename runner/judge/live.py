@@ -88,12 +88,12 @@ class LiveJudge:
         self._units = scenario.network.units
         self.history = History(groups=declarations(scenario.network))
         self.history.memory.random_facts = random_facts(scenario)
-        self._before = {
+        self._before_streaks = {
             expectation.name: _Streak() for expectation in scenario.expect if expectation.phase == "before"
         }
         self._recoveries: dict[tuple[str, str], LiveRecovery] = {}
         """The ``after`` windows that have opened, by expectation and occurrence."""
-        self._followed: list[LiveRecovery] = []
+        self._awaited_recoveries: list[LiveRecovery] = []
         """The windows that steps with ``after_recovery`` wait for."""
         self._cache: dict[tuple[int, float], tuple[That, Finding]] = {}
         """Results for the latest sample. Each entry keeps its expression so its ``id`` is not reused."""
@@ -102,7 +102,7 @@ class LiveJudge:
         """Process one journaled event."""
         for snapshot in self.history.feed(event):
             self._cache.clear()
-            if self.history.zero is None:
+            if self.history.zero is None:  # the timeline has not begun
                 self._evaluate_before(snapshot)
             else:
                 self._evaluate_after(snapshot)
@@ -121,38 +121,54 @@ class LiveJudge:
         if key not in self._cache:
             monitored_from = since + (self.history.zero or 0.0)
             self._cache[key] = that, self._evaluate(that, "trigger", monitored_from, monitored_from)
-        return self._cache[key][1]
+        _, finding = self._cache[key]
+        return finding
 
     def evaluate_recovery(self, that: That, began_s: float, ended_s: float) -> Finding:
         """Evaluate an ``after`` condition on the latest sample, for faults between these timeline times."""
-        zero = self.history.zero or 0.0
-        return self._evaluate(that, "after", zero + ended_s, zero + began_s)
+        timeline_start = self.history.zero or 0.0
+        return self._evaluate(that, "after", timeline_start + ended_s, timeline_start + began_s)
 
     def follow_recovery(self, expectation: Expectation, began_s: float, ended_s: float) -> LiveRecovery:
         """Follow an ``after`` expectation from the next sample on, for faults between two timeline times."""
-        fault_began_at, opens = ((self.history.zero or 0.0) + t for t in (began_s, ended_s))
-        self._followed.append(
-            LiveRecovery(expectation, self._times(expectation, fault_began_at, opens), fault_began_at, 0.0)
-        )
-        return self._followed[-1]
+        timeline_start = self.history.zero or 0.0
+        fault_began_at, opens = timeline_start + began_s, timeline_start + ended_s
+        times = self._times(expectation, fault_began_at, opens)
+        recovery = LiveRecovery(expectation, times, fault_began_at, late_s=0.0)
+        self._awaited_recoveries.append(recovery)
+        return recovery
 
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
         """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
         snapshot = self.history.snapshot
         if snapshot is None:
             return {}
-        zero = self.history.zero or 0.0
-        view = view_of(self.history, snapshot, phase="trigger", since=zero, begun=zero, units=self._units)
+        timeline_start = self.history.zero or 0.0
+        view = view_of(
+            self.history,
+            snapshot,
+            phase="trigger",
+            since=timeline_start,
+            begun=timeline_start,
+            units=self._units,
+        )
         return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
 
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
         snapshot = self.history.snapshot
-        zero = self.history.zero or 0.0
+        timeline_start = self.history.zero or 0.0
         problem = f"cannot select targets: the graph '{name}' is unknown"
         if snapshot is None:
             raise ChoiceError(f"{problem}: nothing was observed yet")
-        view = view_of(self.history, snapshot, phase="trigger", since=zero, begun=zero, units=self._units)
+        view = view_of(
+            self.history,
+            snapshot,
+            phase="trigger",
+            since=timeline_start,
+            begun=timeline_start,
+            units=self._units,
+        )
         if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
             raise ChoiceError(f"{problem}: there is no current peer list of {names(list(missing))}")
         edges = adjacency(view, name)
@@ -184,7 +200,7 @@ class LiveJudge:
             return self._steady_by_responses(now)
         pending_reasons = []
         for expectation in expectations:
-            streak = self._before[expectation.name]
+            streak = self._before_streaks[expectation.name]
             within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
             sampled_at = self.history.snapshot.t
             if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S:
@@ -193,7 +209,9 @@ class LiveJudge:
             # The expectation fails if its streak of passes had not begun by the deadline.
             if now > deadline and (streak.since is None or streak.since > deadline):
                 return SteadyStatus(
-                    False, True, f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}"
+                    reached=False,
+                    failed=True,
+                    reason=f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}",
                 )
             if streak.since is None:
                 pending_reasons.append(streak.last.reason)
@@ -250,16 +268,16 @@ class LiveJudge:
         expression: That,
         phase: str,
         since: float,
-        begun: float,
+        fault_began_at: float,
         *,
-        counted: float | None = None,
+        onset: float | None = None,
         occurrence: str = "",
     ) -> Finding:
         """Evaluate an expression on the latest sample; the result is unknown before the first sample.
 
         ``phase`` is that of the expectation, or "trigger" for a condition that the engine waits for. The
-        times are on the run clock: ``since`` is when the window opened, ``begun`` is when its fault
-        (``occurrence``) began, and ``counted`` is when that fault took effect (only in a ``during`` window).
+        times are on the run clock: ``since`` is when the window opened, and ``onset`` is when its fault
+        (``occurrence``) took effect (only in a ``during`` window).
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -269,10 +287,10 @@ class LiveJudge:
             snapshot,
             phase=phase,
             since=since,
-            begun=begun,
+            begun=fault_began_at,
             units=self._units,
-            counted=counted,
-            onset=counted,
+            counted=onset,
+            onset=onset,
             occurrence=occurrence,
         )
         return evaluate(expression, view)
@@ -281,13 +299,13 @@ class LiveJudge:
         """Return a status that is reached unless a node that is not down failed to respond."""
         snapshot = self.history.snapshot
         assert snapshot is not None
-        silent = {
-            node.name: no_response(node)[1]
-            for node in snapshot.unresponsive
-            if node.answers is False and node.status != "down"
-        }
-        if silent:
-            return SteadyStatus(False, reason=grouped(silent))
+        reasons = {}
+        for node in snapshot.unresponsive:
+            if node.answers is False and node.status != "down":
+                _, reason = no_response(node)
+                reasons[node.name] = reason
+        if reasons:
+            return SteadyStatus(False, reason=grouped(reasons))
         return SteadyStatus(True, learnt=self.learnt())
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
@@ -296,12 +314,12 @@ class LiveJudge:
             if expectation.phase == "before":
                 first_sample_at = self.history.first_sample or snapshot.t
                 finding = self._evaluate(expectation.that, "before", first_sample_at, first_sample_at)
-                self._before[expectation.name].feed(snapshot.t, finding)
+                self._before_streaks[expectation.name].feed(snapshot.t, finding)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
         for expectation in (candidate for candidate in self._scenario.expect if candidate.phase == "after"):
-            for fault_name, opens, fault_began_at in self._opened(expectation):
+            for fault_name, opens, fault_began_at in self._opened_windows(expectation):
                 recovery = self._recoveries[expectation.name, fault_name] = self._recovery(
                     expectation, fault_name, opens, fault_began_at
                 )
@@ -312,21 +330,25 @@ class LiveJudge:
                     )
                     self._feed(recovery, snapshot.t, fault_name, others.excused_from)
         # Also update the recoveries that steps with ``after_recovery`` wait for.
-        self._followed = [followed for followed in self._followed if not followed.is_closed(snapshot.t)]
-        for recovery in (followed for followed in self._followed if followed.wants(snapshot.t)):
-            self._feed(recovery, snapshot.t, "", inf)
+        self._awaited_recoveries = [
+            followed for followed in self._awaited_recoveries if not followed.is_closed(snapshot.t)
+        ]
+        for recovery in (followed for followed in self._awaited_recoveries if followed.wants(snapshot.t)):
+            self._feed(recovery, snapshot.t, occurrence="", excused_from=inf)
 
     def _recovery(
-        self, expectation: Expectation, occurrence: str, opens: float, begun: float
+        self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float
     ) -> LiveRecovery:
         """Return the tracker of an ``after`` window; a new one if there is none or its opening has moved.
 
-        ``opens`` is the end of the fault ``occurrence``, and ``begun`` its start.
+        ``opens`` is the end of the fault ``occurrence``.
         """
         existing = self._recoveries.get((expectation.name, occurrence))
         if existing and abs(existing.opens - opens) <= LATER_S:
             return existing
-        return LiveRecovery(expectation, self._times(expectation, begun, opens), begun, LATER_S)
+        return LiveRecovery(
+            expectation, self._times(expectation, fault_began_at, opens), fault_began_at, late_s=LATER_S
+        )
 
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
         """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker."""
@@ -406,7 +428,7 @@ class LiveJudge:
             occurrence for occurrence in occurrences if expectation.of in (occurrence.step, occurrence.name)
         ]
 
-    def _ended(self, occurrence: Occurrence) -> float | None:
+    def _ended_at(self, occurrence: Occurrence) -> float | None:
         """Return the time at which the fault occurrence actually ended, or None if it has not."""
         if occurrence.end is None:
             return None
@@ -420,10 +442,10 @@ class LiveJudge:
         # Without a recorded change of the network, trust the planned end once a sample is 1 s past it.
         return occurrence.end if snapshot is not None and snapshot.t > occurrence.end + 1.0 else None
 
-    def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
+    def _opened_windows(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
         occurrences = self._occurrences(expectation)
-        ends = [(occurrence, self._ended(occurrence)) for occurrence in occurrences]
+        ends = [(occurrence, self._ended_at(occurrence)) for occurrence in occurrences]
         # ``after: faults`` has one window, which opens once every step has been planned and has ended.
         if expectation.of == "faults":
             end_times = [end for _, end in ends if end is not None]
@@ -441,7 +463,7 @@ class LiveJudge:
         """Return the provisional status of each window of an expectation."""
         name, phase = expectation.name, expectation.phase
         if phase == "before":
-            streak = self._before[name]
+            streak = self._before_streaks[name]
             held_s = 0.0 if streak.since is None else now - streak.since
             state: Literal["open", "held"] = "open" if self.history.zero is None else "held"
             return [ExpectationStatus(name, phase, "", state, streak.last.answer, streak.last.reason, held_s)]
@@ -450,15 +472,15 @@ class LiveJudge:
                 return [
                     ExpectationStatus(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")
                 ]
-            zero = self.history.zero
-            finding = self._evaluate(expectation.that, "always", zero, zero)
+            timeline_start = self.history.zero
+            finding = self._evaluate(expectation.that, "always", timeline_start, timeline_start)
             return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
         if phase == "during":
             return [
                 self._during_status(expectation, occurrence, now)
                 for occurrence in self._occurrences(expectation)
             ]
-        return [self._after_status(expectation, *window, now) for window in self._opened(expectation)]
+        return [self._after_status(expectation, *window, now) for window in self._opened_windows(expectation)]
 
     def _during_status(
         self, expectation: Expectation, occurrence: Occurrence, now: float
@@ -479,7 +501,7 @@ class LiveJudge:
             "during",
             opens,
             occurrence.start,
-            counted=occurrence.start,
+            onset=occurrence.start,
             occurrence=occurrence.name,
         )
         remaining_s = None if occurrence.end is None else occurrence.end - now
@@ -488,10 +510,10 @@ class LiveJudge:
         )
 
     def _after_status(
-        self, expectation: Expectation, occurrence: str, opens: float, begun: float, now: float
+        self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float, now: float
     ) -> ExpectationStatus:
         """Return the status of an ``after`` window: open, recovered or closed."""
-        recovery = self._recovery(expectation, occurrence, opens, begun)
+        recovery = self._recovery(expectation, occurrence, opens, fault_began_at)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"

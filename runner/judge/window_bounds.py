@@ -116,12 +116,14 @@ def _check_frames(
     }
     within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
 
-    def deadline(fault_name: str, begun: float, opens: float, origin: str) -> Frame:
+    def deadline(fault_name: str, fault_began_at: float, opens: float, origin: str) -> Frame:
         """Return a recovery window whose deadline counts from ``opens``, the event named ``origin``.
 
         The window is watched as if it had opened at the call, if that came later.
         """
-        watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
+        watched = _recovery_frame(
+            expectation, index, fault_name, fault_began_at, max(called_at, opens), units
+        )
         _, watched_until = watched.spans[0]
         spans = ((opens, watched_until),)
         others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
@@ -154,20 +156,20 @@ def _counts_from_call(origin: str | None, within_s: float) -> bool:
     return origin == "call" if origin else within_s == CHECK_WITHIN_S
 
 
-def _deadline(
+def _recovery_frame(
     expectation: Expectation,
     index: JournalIndex,
     fault_name: str,
-    begun: float,
+    fault_began_at: float,
     opens: float,
     units: Mapping[str, float],
 ) -> Frame:
     """Return a recovery window that opens at ``opens`` and has the expectation's deadline and hold."""
-    times = window_times(expectation, units, begun, opens)
+    times = window_times(expectation, units, fault_began_at, opens)
     assert times.closes is not None
     # One sample after the close shows whether the hold lasted to its end.
     spans = ((opens, min(times.closes + index.every(), index.closed)),)
-    return Frame(fault_name, opens, times.limit, times.closes, times.hold_s, begun, spans)
+    return Frame(fault_name, opens, times.limit, times.closes, times.hold_s, fault_began_at, spans)
 
 
 def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
@@ -225,15 +227,31 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
         opens = max(min(opens, sample_times[-1]), sample_times[0])
     # The sample that completed the steady state counts; those after it belong to the faults.
     closes = index.begun + 1e-3
-    return Frame("faults", opens, opens, closes, closes - opens, opens, ((opens - 1e-3, closes),))
+    return Frame(
+        "faults",
+        opens=opens,
+        limit=opens,
+        closes=closes,
+        hold_s=closes - opens,
+        fault_began_at=opens,
+        spans=((opens - 1e-3, closes),),
+    )
 
 
 def _always(index: JournalIndex) -> Frame:
     """Return the window from the steady state to the end of observation."""
     if index.begun is None:
         return _not_steady("", index)
-    closed = index.closed
-    return Frame("", index.begun, index.begun, closed, 0.0, index.begun, ((index.begun, closed),))
+    opens, closes = index.begun, index.closed
+    return Frame(
+        "",
+        opens=opens,
+        limit=opens,
+        closes=closes,
+        hold_s=0.0,
+        fault_began_at=opens,
+        spans=((opens, closes),),
+    )
 
 
 def ended(index: JournalIndex, proof: Proof) -> float | None:
@@ -297,11 +315,12 @@ def _after(
         )
         return _no_window(fault_name, f"the run was over before '{unfinished}' had ended")
     fault_began_at = min(proof.occurrence.start for proof in temporary)
-    frame = _deadline(
+    frame = _recovery_frame(
         expectation, index, fault_name, fault_began_at, max(end for end in ends if end is not None), units
     )
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
+    # Forbidden events, such as crashes, count from the heal on (``claimed``), even before the window opens.
     return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
 
 
@@ -363,7 +382,14 @@ def _during(
             first_start, *(interval.commanded or interval.start for interval in proof.intervals)
         )
     frame = Frame(
-        occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
+        occurrence.name,
+        opens=opens,
+        limit=opens,
+        closes=closes,
+        hold_s=0.0,
+        fault_began_at=occurrence.start,
+        spans=tuple(spans),
+        onsets=tuple(onsets),
     )
     # Forbidden events count for longer than the samples (``claimed``): until just before the last heal.
     return replace(frame, claimed=(events_from, max(closes, last_end - EVENT_DATING_S)), caveats=caveats)
@@ -382,11 +408,10 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         return change.at if change else end
 
     occurrence = proof.occurrence
-    # Whether the fault combines instantaneous events with lasting effects.
-    has_instants = any(interval.start == interval.end for interval in proof.intervals) and bool(
+    mixes_instant_and_lasting = any(interval.start == interval.end for interval in proof.intervals) and bool(
         occurrence.claims - instantaneous_claims()
     )
-    if occurrence.end is not None and (occurrence.has_lasting_effect or has_instants):
+    if occurrence.end is not None and (occurrence.has_lasting_effect or mixes_instant_and_lasting):
         # With churn, or effects that outlast the step, use the step's own duration.
         change = index.model_timeline.near(occurrence.start)
         return [(change.done if change else occurrence.start, heals_at(occurrence.end))]

@@ -61,6 +61,7 @@ class SshDriver(AttachDriver):
     def __init__(self, network: Network, *, folder: str) -> None:
         super().__init__(network, folder=folder)
         self._complaints = Path(os.devnull)
+        """The file that collects the stderr of ssh and the agents."""
         self._record: Path | None = None
         self._hosts = {entry["name"]: Host(**entry) for entry in network.place["inventory"]}
 
@@ -187,6 +188,7 @@ class SshDriver(AttachDriver):
 
     def _used_hosts(self) -> list[tuple[Host, str]]:
         """Return each host that has nodes, with the name of its agent's state directory."""
+        # The directory name is a hash of the host's name and the ``find`` selectors of its nodes.
         selectors: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
             selectors.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())

@@ -12,7 +12,7 @@ from faults import fact_sets
 
 REQUEST_FIELDS = ("path", "post", "command")
 """The fields of an agent's query that can have such parameters."""
-_REFERENCE = re.compile(r"\$\$|(0x)?\$fact\.([a-z][a-z0-9_]*)")
+_REFERENCE = re.compile(r"\$\$|(?P<hex_prefix>0x)?\$fact\.(?P<name>[a-z][a-z0-9_]*)")
 _ARGUMENT = re.compile(r"\w[\w.:+/=@-]*", re.ASCII)
 """A node chooses its facts, so they must not add options or shell syntax to a command."""
 MAX_CHARS = 1024
@@ -25,8 +25,8 @@ class _Unusable(Exception):
 def facts_in(request: Any) -> list[str]:
     """Return the NAME of each ``$fact.NAME`` in a request's strings, without duplicates."""
     matches = _REFERENCE.finditer(json.dumps(request, default=str))
-    # match[2] is the name. It is None for the escape ``$$``.
-    return list(dict.fromkeys(match[2] for match in matches if match[2]))
+    # The escape ``$$`` also matches, but has no name.
+    return list(dict.fromkeys(match["name"] for match in matches if match["name"]))
 
 
 def bind(query: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -50,12 +50,14 @@ def _substitute_facts(value: Any, facts: Mapping[str, Any], field: str) -> Any:
         return [_substitute_facts(item, facts, field) for item in value]
     if not isinstance(value, str):
         return value
-    # In a match, group 1 is the optional ``0x`` prefix and group 2 the fact's name. ``$$`` has neither.
     full_match = _REFERENCE.fullmatch(value)
     # In a POST body, a reference that is the whole string, without ``0x``, keeps the fact's JSON type.
-    if field == "post" and full_match and full_match[2] and not full_match[1]:
-        return _parameter_value(full_match[2], facts)
-    return _REFERENCE.sub(lambda match: _parameter_text(match, facts, field) if match[2] else match[0], value)
+    if field == "post" and full_match and full_match["name"] and not full_match["hex_prefix"]:
+        return _parameter_value(full_match["name"], facts)
+    # The escape ``$$`` matches without a name, and stays unchanged.
+    return _REFERENCE.sub(
+        lambda match: _parameter_text(match, facts, field) if match["name"] else match[0], value
+    )
 
 
 def _parameter_value(name: str, facts: Mapping[str, Any]) -> Any:
@@ -72,7 +74,7 @@ def _parameter_value(name: str, facts: Mapping[str, Any]) -> Any:
 
 def _parameter_text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
     """Format the fact that a reference names: in hex after ``0x``, URL-encoded in a path."""
-    hex_prefix, name = match[1] or "", match[2]
+    hex_prefix, name = match["hex_prefix"] or "", match["name"]
     value = _parameter_value(name, facts)
     if hex_prefix and type(value) is int:
         return hex(value)

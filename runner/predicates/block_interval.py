@@ -95,9 +95,9 @@ class IntervalEstimator:
         or from all gaps so far if no fault has begun (``disturbed``).
         """
         if self._learned_from is None:
-            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, minimum=2)
+            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, min_early_blocks=2)
         if self._longest_gap_s is None:
-            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, minimum=2)
+            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, min_early_blocks=2)
         return self._longest_gap_s
 
     def longest_gap_in_run_s(self, sample_s: float) -> float:
@@ -106,7 +106,7 @@ class IntervalEstimator:
         Unlike ``longest_gap_s``, this includes the blocks under faults, and assumes a Poisson process.
         """
         gaps = _gaps(self._run)
-        is_irregular = _longest_gap_s(gaps, sample_s, minimum=1) != 0
+        is_irregular = _longest_gap_s(gaps, sample_s, min_early_blocks=1) != 0
         # The standard deviation of a Poisson process equals its mean.
         return (1 + SPREADS) * _mean_s(gaps) if is_irregular else 0.0
 
@@ -162,11 +162,11 @@ def _mean_s(gaps: Sequence[Gap]) -> float:
     return sum(min(length, cap_s) for length, _ in gaps) / rise_count
 
 
-def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> float:
+def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: int) -> float:
     """Return the longest natural gap of irregular rises; 0 if they are regular or too few.
 
     Faults only delay the blocks of a regular chain. An irregular one also has blocks that come far earlier
-    than usual, by more than the sampling explains. ``minimum`` such blocks are required.
+    than usual, by more than the sampling explains. ``min_early_blocks`` such blocks are required.
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
@@ -188,7 +188,7 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> flo
             backlog = 0.0
     # A gap is late if it is at least 30% longer than usual. Early and late gaps must each make up 3%.
     late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
-    if early_count < max(minimum, 0.03 * len(gaps)) or late_count < max(2, 0.03 * len(gaps)):
+    if early_count < max(min_early_blocks, 0.03 * len(gaps)) or late_count < max(2, 0.03 * len(gaps)):
         return 0.0
     # The single longest gap may be a hiccup, so it is left out of the standard deviation.
     return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])

@@ -18,13 +18,14 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
     sections: dict[tuple[str, str], list[Exchange]] = {}
     for exchange in exchanges:
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
-    exchanges_by_result: dict[str, list[list[Exchange]]] = {}
+    sections_by_result: dict[str, list[list[Exchange]]] = {}
     for (role, node), section in sections.items():
         # Results are equal if they have the same errors, fact names and missing facts. Values may differ.
         results = [(item.error, list(item.facts), item.missing) for item in section]
-        exchanges_by_result.setdefault(repr((role, node if full else results)), []).append(section)
+        group_key = repr((role, node if full else results))  # as text, because the results are not hashable
+        sections_by_result.setdefault(group_key, []).append(section)
     lines = []
-    for first, *others in exchanges_by_result.values():
+    for first, *others in sections_by_result.values():
         lines.append(paint(clean(f"{first[0].node}: {first[0].role}"), "bold"))
         lines += [line for exchange in first for line in _lines(exchange, paint, full=full)]
         if others:

@@ -84,7 +84,7 @@ class ProgressReporter:
 
     def feed(self, event: Event) -> list[ProgressLine]:
         """Process one event and return its progress lines."""
-        self._before = self.run_state.cuts
+        self._before = self.run_state.cuts  # to determine which pairs this event cuts or heals
         self.run_state.feed(event)
         handler = getattr(self, f"_on_{event['event']}", None)
         return [] if handler is None else list(handler(event))
@@ -103,7 +103,7 @@ class ProgressReporter:
         """Announce the scenario, the size of its network and the seed, for the first ``run`` event only."""
         if "run" in self._reported:  # written again once the nodes have addresses
             return []
-        self._reported["run"] = "told"
+        self._reported["run"] = "told"  # only the key matters
         name = event.get("scenario", {}).get("name", "")
         return [self._line(f"{name}: {self.run_state.census()}, seed {event.get('seed')}")]
 
@@ -119,8 +119,8 @@ class ProgressReporter:
                 waiting = "; waiting for the steady state" if self.run_state.zero is None else ""
                 return [self._line(f"all {count(total, 'node')} started{waiting}")]
             return self._throttled_line(f"{started} of {total} nodes started")
-        version = f"as {event.get('version')}" if reason == "upgrade" else f"again ({reason})"
-        lines = [] if reason == "heal" else [self._line(f"{node} was started {version}")]
+        how = f"as {event.get('version')}" if reason == "upgrade" else f"again ({reason})"
+        lines = [] if reason == "heal" else [self._line(f"{node} was started {how}")]
         return lines + self._record_evidence("down", node, began=False)
 
     def _churns(self, node: str) -> bool:
@@ -210,13 +210,13 @@ class ProgressReporter:
         for claim in step.get("claims", ()):
             # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
             if claim == "cut":
-                old, new = (
-                    (self._before, self.run_state.cuts) if began else (self.run_state.cuts, self._before)
-                )
+                previous_cuts, current_cuts = self._before, self.run_state.cuts
+                with_fault = current_cuts if began else previous_cuts
+                without_fault = previous_cuts if began else current_cuts
                 subjects: set[Any] = {
                     pair
                     for pair, passed in self._passed.items()
-                    if passed and new.severs(*pair) and not old.severs(*pair)
+                    if passed and with_fault.severs(*pair) and not without_fault.severs(*pair)
                 }
             elif claim in ("down", "paused", "clock"):
                 subjects = set(step.get("targets", ()))
@@ -349,7 +349,8 @@ class ProgressReporter:
         """Report a Chaos Toolkit probe whose result has changed."""
         key, met = f"probe {event.get('key')}", event.get("met")
         # A probe initially counts as met, so its first success is not reported.
-        previous, self._reported[key] = self._reported.get(key, "True"), str(met)
+        previous = self._reported.get(key, "True")
+        self._reported[key] = str(met)
         if str(met) == previous:
             return []
         name, output = event.get("name"), shown(event.get("output"))
@@ -564,11 +565,8 @@ def _format_range(field: str, values_by_node: Mapping[str, float]) -> str:
 
     unit = "ppm" if field == "drift" else " s"
     extremes = (min(values_by_node.values()), max(values_by_node.values()))
-    return " to ".join(
-        dict.fromkeys(
-            FORMATTERS[field](value) if field in FORMATTERS else f"{value:+g}{unit}" for value in extremes
-        )
-    )
+    texts = (FORMATTERS[field](value) if field in FORMATTERS else f"{value:+g}{unit}" for value in extremes)
+    return " to ".join(dict.fromkeys(texts))
 
 
 def _as_strings(value: Any) -> list[str]:

@@ -19,8 +19,8 @@ def wrap(text: str, width: int) -> str:
             lines += _wrap_yaml(line, width)
             continue
         # The hanging indent is that of a second column after two or more spaces, or else the line's own.
-        prefix = re.match(r"( *\S+ {2,})\S|( *)", line)
-        indent = len(prefix[1] or prefix[2] or "") if prefix else 0
+        prefix = re.match(r"(?P<first_column> *\S+ {2,})\S|(?P<indent> *)", line)
+        indent = len(prefix["first_column"] or prefix["indent"] or "") if prefix else 0
         first_indent = line[:indent]
         lines += textwrap.wrap(
             line[indent:],

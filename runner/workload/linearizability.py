@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from math import inf
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Literal, NamedTuple
 
 from faults.agent.workload.register_operations import CAS, CONFLICT, OK, READ, UNKNOWN, WRITE
@@ -66,7 +66,7 @@ def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
         for operations_of_key in by_key.values()
     )
     # A candidate is (time, function that builds the anomaly), so only each register's earliest is built.
-    return sorted((candidate[1]() for candidate in earliest if candidate), key=lambda anomaly: anomaly.t)
+    return sorted((build() for _, build in filter(None, earliest)), key=lambda anomaly: anomaly.t)
 
 
 def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
@@ -108,12 +108,12 @@ class _Register:
         """Index one register's operations: the write of each value, and the time span of its reads."""
         self._operations = operations
         self._writers: dict[Value, Operation] = {}
-        self._reads: dict[Value, list[float]] = {}
+        self._read_spans: dict[Value, list[float]] = {}
         """Value → the earliest end and the latest start of its reads."""
         self._replaced_by: dict[Value, Operation] = {}
         """Value → the compare-and-set that replaced it."""
         self._roots: list[Value] = [None]
-        writers, reads = self._writers, self._reads
+        writers, reads = self._writers, self._read_spans
         for operation in operations:
             start, end, kind, _, value, _, outcome, _ = operation
             if kind != READ:
@@ -150,7 +150,7 @@ class _Register:
         """
         writers = self._writers
         needed = [value for value, writer in writers.items() if writer.outcome == OK]
-        needed += self._reads
+        needed += self._read_spans
         seen: set[Value] = {None}
         for value in needed:  # grows while it is traversed
             if value in seen:
@@ -158,11 +158,12 @@ class _Register:
             seen.add(value)
             writer = writers.get(value)
             if writer is None or writer.outcome not in (OK, UNKNOWN):
-                t = self._reads[value][0] if value in self._reads else inf
-                yield t, partial(self._never_written, value)
+                first_read_end = self._read_spans[value][0] if value in self._read_spans else inf
+                yield first_read_end, partial(self._never_written, value)
             elif writer.kind == WRITE:
                 self._roots.append(value)
             elif (rival := self._replaced_by.setdefault(writer.expected, writer)) is writer:
+                # No other compare-and-set has replaced the expected value, whose write took effect too.
                 needed.append(writer.expected)
             else:
                 yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
@@ -187,7 +188,7 @@ class _Register:
                 if writer.outcome == OK:
                     end = writer.end
             # The earliest end and the latest start of this value's reads.
-            span = self._reads.get(value)
+            span = self._read_spans.get(value)
             if span is not None and span[0] < end:
                 end = span[0]
             if end < last_start:
@@ -207,8 +208,8 @@ class _Register:
         A chain is a write with the compare-and-sets and reads that depend on it, so two chains cannot
         interleave. The chains are swept by earliest end, and ``longest`` is the one that extends furthest.
         """
-        chains.sort(key=itemgetter(0))
-        longest = _Chain(inf, -inf, None)
+        chains.sort(key=attrgetter("first_end"))
+        longest = _Chain(first_end=inf, last_start=-inf, root=None)
         for chain in chains:
             if chain.first_end < longest.last_start and longest.first_end < chain.last_start:
                 yield chain.first_end, partial(self._interleaving, longest, chain)
@@ -224,7 +225,7 @@ class _Register:
             while (writer := remaining.pop(value, None)) is not None:
                 value = writer.value
         while remaining:
-            first = remaining.popitem()[1]
+            _, first = remaining.popitem()
             path = [first]
             while (writer := remaining.pop(path[-1].value, None)) is not None:
                 path.append(writer)
@@ -248,13 +249,13 @@ class _Register:
         for operation in evidence:  # grows while it is traversed
             if operation.outcome == UNKNOWN and operation.value not in observed:
                 observed.add(operation.value)
-                evidence += filter(None, [self._observer(operation.value)])
-        # Remove duplicates, and sort by start, end and kind.
-        return Anomaly(kind, tuple(sorted(dict.fromkeys(evidence), key=itemgetter(0, 1, 2))))
+                evidence += filter(None, [self._observing_operation(operation.value)])
+        distinct = dict.fromkeys(evidence)
+        return Anomaly(kind, tuple(sorted(distinct, key=attrgetter("start", "end", "kind"))))
 
-    def _observer(self, value: Value) -> Operation | None:
+    def _observing_operation(self, value: Value) -> Operation | None:
         """Return the first completed read of a value, or else the compare-and-set that replaced it."""
-        if value not in self._reads:
+        if value not in self._read_spans:
             return self._replaced_by.get(value)
         reads = (read for read in self._operations if read.kind == READ and read.outcome == OK)
         return min((read for read in reads if read.value == value), key=lambda read: read.end)
@@ -262,7 +263,7 @@ class _Register:
     def _never_written(self, value: Value) -> Anomaly:
         """Build the anomaly of a value that was observed, although no write of it can have taken effect."""
         writer = self._writers.get(value)
-        return self._anomaly("rejected" if writer else "unwritten", writer, self._observer(value))
+        return self._anomaly("rejected" if writer else "unwritten", writer, self._observing_operation(value))
 
     def _lost_update(self, *rivals: Operation) -> Anomaly:
         """Build the anomaly of two compare-and-sets that both replaced the same value."""
@@ -289,7 +290,8 @@ class _Register:
         ``positions`` gives the order in which compare-and-sets replaced the values.
         """
         indexes = [positions[operation.value] for operation in ends]
-        return [*ends, *map(self._writers.get, list(positions)[min(indexes) : max(indexes) + 1])]
+        connecting_values = list(positions)[min(indexes) : max(indexes) + 1]
+        return [*ends, *map(self._writers.get, connecting_values)]
 
     def _reversal(self, root: Value, value: Value, end: float) -> Anomaly:
         """Build the anomaly of a chain whose order contradicts real time.
@@ -314,7 +316,9 @@ class _Register:
 
     def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
         """Build the anomaly of two chains that would each have to precede the other."""
-        end, start, outer_operations = self._straddle(outer.root, inner.last_start, inner.first_end)
+        end, start, outer_operations = self._straddle(
+            outer.root, ends_before=inner.last_start, starts_after=inner.first_end
+        )
         _, _, inner_operations = self._straddle(inner.root, ends_before=start, starts_after=end)
         return self._anomaly("order", *outer_operations, *inner_operations)
 

@@ -69,6 +69,7 @@ def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]
     """Return the commands that stop (``down``), restart (``back``) and inspect (``state``) a container."""
     # ``stop`` suspends a restart policy, but alone it sends SIGTERM to an instance that the policy has just
     # started. The resulting exit code could not be told from that of a crash.
+    # In the script, "$0" is the container's name and "$@" is the ``client`` command.
     kill_and_stop = '"$@" kill "$0" >/dev/null 2>&1; exec "$@" stop --time 0 "$0"'
     return {
         "down": ["sh", "-c", kill_and_stop, name, *client],

@@ -80,7 +80,8 @@ class ProgramTransport:
         self._outstanding: dict[bytes, Key | None] = {}
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
         self._deadlines: deque[tuple[float, bytes]] = deque()
-        self._waiting: deque[tuple[Key, bytes, bytes, float]] = deque()
+        self._unsent: deque[tuple[Key, bytes, bytes, float]] = deque()
+        """Requests not yet written to stdin: (request key, wire key, line, deadline)."""
         self._failure = ClientFailure("the program was not ready")
         self._timer: MonitorTimer | None = loop.at(0.0, self._start)
 
@@ -128,19 +129,19 @@ class ProgramTransport:
 
     def _submit(self, request_key: Key, key: bytes, line: bytes, until: float) -> None:
         """Queue a request line, and write it at once if the program runs and no other line is queued."""
-        self._waiting.append((request_key, key, line, until))
-        if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
+        self._unsent.append((request_key, key, line, until))
+        if self._child is not None and len(self._unsent) == 1 and self._child.returncode is None:
             self._write_requests(events=0)
 
     def _write_requests(self, events: int) -> None:
         """Write queued request lines to the program's stdin until the pipe is full."""
-        waiting = self._waiting
+        unsent = self._unsent
         if events & select.EPOLLERR and self._child is not None:  # the program closed its stdin
             self._loop.forget(self._stdin_fd)
             self._child.kill()
             return
-        while waiting:
-            request_key, wire_key, line, deadline = waiting[0]
+        while unsent:
+            request_key, wire_key, line, deadline = unsent[0]
             try:
                 os.write(self._stdin_fd, line)  # writes below PIPE_BUF are atomic
             except BlockingIOError:
@@ -148,7 +149,7 @@ class ProgramTransport:
                 return
             except OSError:  # broken pipe: EPOLLERR follows
                 return
-            waiting.popleft()
+            unsent.popleft()
             self._outstanding[wire_key] = request_key
             self._deadlines.append((deadline, wire_key))
         self._loop.change(self._stdin_fd, events=0)  # nothing is left, so stop waiting for writability
@@ -204,7 +205,7 @@ class ProgramTransport:
         reason = (detail if kind else b"it said: " + reply).decode(errors="replace").strip()
         reason = excerpt(reason, _MAX_REASON_LENGTH) or status.decode(errors="replace")
         if kind == UNKNOWN and _NODE_ERROR.match(detail):
-            reason = error_reason(reason)
+            reason = error_reason(reason)  # marks it as the node's error response, unless it is a timeout
         return kind or UNKNOWN, reason
 
     def _on_exit(self, _: int) -> None:
@@ -239,11 +240,11 @@ class ProgramTransport:
 
     def look(self, now: float) -> None:
         """Fail requests whose deadline has passed."""
-        while self._waiting:
-            unsent_key, _, _, deadline = self._waiting[0]
+        while self._unsent:
+            unsent_key, _, _, deadline = self._unsent[0]
             if deadline > now:
                 break
-            self._waiting.popleft()
+            self._unsent.popleft()
             self._done(unsent_key, now, (UNSENT, self._failure))
         while self._deadlines:
             deadline, wire_key = self._deadlines[0]

@@ -32,7 +32,8 @@ class Reader:
         self.in_flight -= 1
         kind, reason = outcome
         if kind == WRONG and not self._mismatch:
-            self._mismatch = {"stream": key[0], "number": key[1], "text": reason}
+            stream, number = key
+            self._mismatch = {"stream": stream, "number": number, "text": reason}
         if kind in _RESULTS:
             self._results.setdefault(_RESULTS[kind], []).append(key)
         else:

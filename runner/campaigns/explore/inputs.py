@@ -49,13 +49,13 @@ def load_space(
         files = ["faults.yaml", *(["disk_faults.yaml"] if not why_no_disk_faults(network) else [])]
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
         templates += [*upgrades(network), *operation_steps(scenario, allow_exec=allow_exec), *outages]
-    defaults = frozenset(() if faults else range(len(templates)))
+    default_indexes = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
         templates,
         steps,
         election_s=_election_s(scenario),
         units=network.units,
-        defaults=defaults,
+        defaults=default_indexes,
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
     )
 
@@ -111,12 +111,12 @@ def _step_problem(
         if step.get("for") == "rest":  # 'after: faults' needs a fault that ends
             step["for"] = "1h"
         # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
-        reasons = (
-            plan_timeline(scenario, [*extra_steps, step], seed)[1]
+        attempts = (
+            plan_timeline(scenario, [*extra_steps, step], seed)
             for extra_steps in ([], referenced_steps)
             for seed in range(3)
         )
-        return _first_if_all_fail(reasons)
+        return _first_if_all_fail(reason for _, reason in attempts)
 
     option_ranges = [range(len(options)) for options in choices_in(template)]
     # For each option of each choice: fix that option, and let the other choices vary.
@@ -125,7 +125,7 @@ def _step_problem(
         for n, indices in enumerate(option_ranges)
         for option in indices
     ]
-    for variants in ranges_per_option or [[]]:
+    for variants in ranges_per_option or [[]]:  # a step without choices has one variant
         problems = map(planning_problem, islice(product(*variants), MAX_VARIANTS))
         if problem := _first_if_all_fail(problems):
             return problem

@@ -221,7 +221,7 @@ class ActivityServer:
             self._guards -= reaped_pids
             responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.unanswered_ids]
         for response in responses:
-            self._respond(response, **response)
+            self._respond(response, **response)  # the response has the request's ID, so it stands in for it
 
     def _run(self, message: Message) -> None:
         """Run an activity: a probe in its fork server if that is ready, anything else under a new guard."""

@@ -32,7 +32,7 @@ class HealthyQuorums:
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
         self._periods: dict[object, QuorumPeriod] = {}
-        self._longest: dict[tuple[float, float], float] = {}
+        self._longest_s_by_span: dict[tuple[float, float], float] = {}
 
     def at(self, t: float) -> QuorumPeriod:
         """Return the period that contains ``t``, with its healthy quorum if there is one.
@@ -95,9 +95,9 @@ class HealthyQuorums:
                 longest_s[occurrence.name] = self._longest_s(occurrence.start, end)
             elif occurrence.end is not None and start <= occurrence.start < occurrence.end <= end:
                 span = occurrence.start, occurrence.end
-                if span not in self._longest:
-                    self._longest[span] = self._longest_s(*span)
-                longest_s[occurrence.name] = self._longest[span]
+                if span not in self._longest_s_by_span:
+                    self._longest_s_by_span[span] = self._longest_s(*span)
+                longest_s[occurrence.name] = self._longest_s_by_span[span]
         return longest_s
 
     def _longest_s(self, start: float, end: float) -> float:
@@ -124,6 +124,7 @@ class HealthyQuorums:
         state = last_change.state
         started = [node for node in self._nodes if join_times.get(node, -inf) <= last_change.at]
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
+        # ``status()`` has only the nodes that are not running.
         running = [node for node in started if node not in last_change.status()]
         links = _Links(state, self._baseline(changes))
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
@@ -192,7 +193,8 @@ class _Section:
         self.block = {
             node: index for index, block in enumerate(described.get("blocks", ())) for node in block
         }
-        self._pairs = {(i, j): rest for i, j, *rest in described.get(link_condition_kinds()[kind].pairs, ())}
+        pair_rows = described.get(link_condition_kinds()[kind].pairs, ())
+        self._pairs = {(block_a, block_b): condition for block_a, block_b, *condition in pair_rows}
 
     def between(self, a: str, b: str) -> Any:
         """Return the conditions from ``a`` to ``b`` and back; None for a direction without any."""

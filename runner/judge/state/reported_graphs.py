@@ -19,7 +19,7 @@ class ReportedGraphTracker:
         self._graphs: dict[str, ReportedGraph] = {}
         self._resolved: dict[tuple[str, str], tuple[str, frozenset[str] | str]] = {}
         """Graph and node → its latest list, with the peers or the reason why they are unknown."""
-        self._matched: set[str] = set()
+        self._graphs_with_match: set[str] = set()
         """The graphs in which an entry has ever named a node, which shows that the mapping works."""
         self._ids_complete = False
 
@@ -41,7 +41,9 @@ class ReportedGraphTracker:
         live = [nodes[name] for name in self._roster.members if nodes[name].status in ("running", "starting")]
         self._learn_ids(nodes.values(), live)
         for name in graph_names:
-            if (graph := self._graph(name, live)) != (previous_graph := self._graphs.get(name)):
+            graph, previous_graph = self._graph(name, live), self._graphs.get(name)
+            if graph != previous_graph:
+                # A pair is one-sided if only one of its nodes lists the other. Keep the time when that began.
                 one_sided_since = previous_graph.one_sided if previous_graph else {}
                 one_sided = {pair: one_sided_since.get(pair, t) for pair in _one_sided_pairs(graph)}
                 self._graphs = {**self._graphs, name: replace(graph, one_sided=one_sided)}
@@ -65,11 +67,11 @@ class ReportedGraphTracker:
         empty.
         """
         peers_by_node = {node.name: self._peers(graph, node) for node in live}
-        for node in () if graph in self._matched else live:
-            if not peers_by_node[node.name] and (text := node.facts[list_fact(graph)]):
-                peers_by_node[node.name] = (
-                    f"lists only peers that match no node, such as {text.split()[0][:80]!r}"
-                )
+        if graph not in self._graphs_with_match:
+            for node in live:
+                if not peers_by_node[node.name] and (text := node.facts[list_fact(graph)]):
+                    example = text.split()[0][:80]
+                    peers_by_node[node.name] = f"lists only peers that match no node, such as {example!r}"
         return ReportedGraph(
             {node: peers for node, peers in peers_by_node.items() if not isinstance(peers, str)},
             {node: reason for node, reason in peers_by_node.items() if isinstance(reason, str)},
@@ -82,9 +84,13 @@ class ReportedGraphTracker:
             reason = node.facts.get(ERROR_PREFIX + graph) or node.why
             return f"reports no peer list for the graph '{graph}'" + (f" ({reason})" if reason else "")
         cached = self._resolved.get((graph, node.name))
-        if cached is None or cached[0] != text:
-            cached = self._resolved[graph, node.name] = text, self._resolve(graph, node.name, text)
-        return cached[1]
+        if cached is not None:
+            cached_text, peers_or_reason = cached
+            if cached_text == text:
+                return peers_or_reason
+        peers_or_reason = self._resolve(graph, node.name, text)
+        self._resolved[graph, node.name] = text, peers_or_reason
+        return peers_or_reason
 
     def _resolve(self, graph: str, node: str, text: str) -> frozenset[str] | str:
         """Resolve a peer list to node names, or return the reason if an entry is ambiguous."""
@@ -96,7 +102,7 @@ class ReportedGraphTracker:
             peers |= resolved
         peers.discard(node)
         if peers:
-            self._matched.add(graph)
+            self._graphs_with_match.add(graph)
         return frozenset(peers - self._roster.helpers)
 
 

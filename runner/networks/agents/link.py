@@ -54,7 +54,10 @@ class Link(Protocol):
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
-        """Send a request and wait for its result. Raises LinkError."""
+        """Send a request of the type ``do`` and wait for its result. Raises LinkError.
+
+        ``eye`` addresses the agent's monitor process. ``meanwhile`` is called repeatedly during the wait.
+        """
 
     def close(self) -> None:
         """Disconnect from the agent. Never raises."""
@@ -69,6 +72,7 @@ class AgentLink:
         self._read_fd, self._write_fd = read_fd, write_fd
         self._on_event = on_event
         self._waiting: dict[int, tuple[threading.Event, list[Mapping[str, Any]]]] = {}
+        """Request ID → the event that wakes the caller, and the list that receives the reply."""
         self._lock = threading.Lock()
         self._last_request_id = 0
         self.gone = False

@@ -53,5 +53,10 @@ def _relays(plan: Plan, occurrence: PlannedOccurrence) -> list[str]:
     model = model_at(plan, max((span.start_s for span in occurrence.spans), default=occurrence.start_s))
     running = model.running()
     sides = model.components(tuple(name for name in running if name not in helpers))
-    joined = [part for part in model.components(running) if sum(side <= part for side in sides) > 1]
-    return [name for name in running if name in helpers and any(name in part for part in joined)]
+    # With the helpers included, a component that contains several sides is held together by helpers.
+    bridged = [
+        component
+        for component in model.components(running)
+        if sum(side.issubset(component) for side in sides) > 1
+    ]
+    return [name for name in running if name in helpers and any(name in component for component in bridged)]

@@ -67,9 +67,10 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     group_facts = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
         for expression in _leaves(expectation.that):
-            if reason := _unobserved_reason(expression, group_facts) or _impossible_reason(
-                expression, expectation, plan
-            ):
+            reason = _unobserved_reason(expression, group_facts)
+            if not reason:
+                reason = _impossible_reason(expression, expectation, plan)
+            if reason:
                 yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {reason}"
             elif isinstance(expression, Is) and expression.bound.value in COUNT_FACTS:
                 yield (
@@ -92,8 +93,9 @@ def _valueless_facts(network: Network) -> Iterator[str]:
         for query in (query for query in queries if not (query.prometheus or query.log)):
             for name, definition in query.facts.items():
                 per_item = isinstance(definition, Mapping) and "each" in definition
+                usable_facts = available if query.is_derived and not per_item else None
                 for path in json_paths({name: definition}):
-                    for problem in problems(path, available if query.is_derived and not per_item else None):
+                    for problem in problems(path, usable_facts):
                         yield f"observe: '{name}' can never have a value: {problem}"
             available |= facts_of([query])
 
@@ -158,9 +160,9 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
         )
         missing = [group.group for group in required_groups if name and not group.reports(name)]
         unreported = bool(name) and not any(group.reports(str(name)) for group in groups)
-        needs_all = getattr(subject, "share", "all") == "all" and not _narrows(subject)
-        needs_all = needs_all and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-        if missing and (needs_all or unreported):
+        needs_all_nodes = getattr(subject, "share", "all") == "all" and not _narrows(subject)
+        needs_all_nodes = needs_all_nodes and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
+        if missing and (needs_all_nodes or unreported):
             prefix = "no node is" if unreported else f"the nodes of {', '.join(missing)} are not"
             return f"{prefix} queried for '{name}'"
     return ""

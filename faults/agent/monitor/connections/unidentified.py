@@ -27,10 +27,12 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
         name = table.nodes[end.node].name
         local_port, remote_port = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
         # A listening port may also be the source port of outgoing connections, as in libp2p.
-        # A role is (direction, server port, client port).
-        roles = [("out", remote_port, local_port)] + (
-            [("in", local_port, remote_port)] if local_port in table.listening[name] else []
-        )
-        fields = end.peer.hex(), end.acked, end.received
-        rows += [[name, *role, *fields] for role in roles if blocked is None or role[1] in blocked]
+        roles = [("out", remote_port, local_port)]
+        if local_port in table.listening[name]:
+            roles.append(("in", local_port, remote_port))
+        for direction, server_port, client_port in roles:
+            if blocked is None or server_port in blocked:
+                rows.append(
+                    [name, direction, server_port, client_port, end.peer.hex(), end.acked, end.received]
+                )
     return rows
