@@ -190,11 +190,8 @@ def _load_series(
     if gates:
         loaded_gate = inputs.load_gate(gates[0], network, allow_exec=allow_exec)
         assert loaded_gate.gate is not None
-        return (
-            loaded_gate.gate.series,
-            dict(loaded_gate.scenarios),
-            "decided" if loaded_gate.gate.brief else "violated",
-        )
+        early_end: EarlyEndMode = "decided" if loaded_gate.gate.brief else "violated"
+        return (loaded_gate.gate.series, dict(loaded_gate.scenarios), early_end)
     loaded_scenarios = inputs.load(files, network=network, allow_exec=allow_exec)
     inputs.require_plannable(zip(files, loaded_scenarios, strict=True), seed=None)
     network_path = str(network.absolute()) if network else ""

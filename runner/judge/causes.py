@@ -18,9 +18,8 @@ def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
     If only the members' conjunction is violated, each member that failed at some time is a cause.
     """
     member_results = list(zip(window.member_tracks, members, strict=True))
-    blamed = [
-        (track, result) for track, result in member_results if result.answer is Answer.VIOLATED
-    ] or member_results
+    violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
+    blamed = violated or member_results
     return tuple(dict.fromkeys(cause for track, result in blamed for cause in _causes(track, result)))
 
 
@@ -64,8 +63,6 @@ def _failure(track: Track, at: float | None) -> Finding | None:
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None
     failures = [sample for sample in track.sample_results if sample.answer is Answer.VIOLATED]
-    return (
-        next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)
-        if failures
-        else None
-    )
+    if not failures:
+        return None
+    return next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)

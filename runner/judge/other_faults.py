@@ -75,15 +75,15 @@ def other_faults(
     ]
     excused_from, excusing = min(excuses, default=(inf, ""))
     return OtherFaults(
-        bool(other_occurrences),
-        excusing,
-        excused_from - EDGE_S,
-        tuple(
+        overlap=bool(other_occurrences),
+        excusing=excusing,
+        excused_from=excused_from - EDGE_S,
+        disturbances=tuple(
             disturbance
             for occurrence in other_occurrences
             for disturbance in _disturbances(occurrence, own_end)
         ),
-        frozenset(_stopped(own_occurrences, other_occurrences, opens)),
+        stopped=frozenset(_stopped(own_occurrences, other_occurrences, opens)),
     )
 
 

@@ -76,16 +76,11 @@ def conclude(
         if fault.reason not in left_behind
     ]
     reasons += [early_end] if early_end else []
-    reasons += [
-        f"{result.name}: {result.reason}"
-        for result in sorted(violated, key=lambda result: result.phase != "always")
-    ]
+    always_first = sorted(violated, key=lambda result: result.phase != "always")
+    reasons += [f"{result.name}: {result.reason}" for result in always_first]
     reasons += [failure.text for failure in containers] + infrastructure_problems
-    reasons += [
-        unproved_reason(fault)
-        for fault in sorted(unproved, key=lambda fault: fault.effective is not False)
-        if fault not in unhealed
-    ]
+    ineffective_first = sorted(unproved, key=lambda fault: fault.effective is not False)
+    reasons += [unproved_reason(fault) for fault in ineffective_first if fault not in unhealed]
     reasons += [f"{result.name}: {result.reason}" for result in unknown] + unverified
     reasons += _unmentioned_crash(index, reasons)
     verdict: Outcome = "held"
@@ -103,6 +98,7 @@ def conclude(
     ):
         verdict = "inconclusive"
     exit_code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
+    # A run that ended only because its steady state or a trigger was never met keeps the verdict's code.
     if early_end and not undecided(index):
         exit_code = ABORTED
     if left_behind or unhealed:
@@ -120,7 +116,7 @@ def _held_reason(
     injected = [fault for fault in faults if fault.name not in no_ops]
     is_control = index.header.get("undisturbed") or (no_ops and not injected)
     control_note = ", without any fault" if is_control else ""
-    return _held_summary(expectations, injected, control_note) + _watched(index, expectations)
+    return _held_summary(expectations, injected, control_note) + _always_duration_note(index, expectations)
 
 
 def _is_unverified(fault: FaultVerdict) -> bool:
@@ -157,6 +153,7 @@ def remedies(
 ) -> tuple[str, ...]:
     """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first."""
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
+    # Instruction → a value that is true if it applies. ``index.zero`` is set once the timeline has begun.
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[failure.cause]: True for failure in containers},
@@ -175,7 +172,7 @@ def remedies(
     return tuple(text for text, needed in applies.items() if needed)
 
 
-def _watched(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
+def _always_duration_note(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
     """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
     if index.end_reason != "decided" or all(result.phase != "always" for result in expectations):
         return ""

@@ -54,11 +54,11 @@ class ChainComparison:
         The result lists the nodes that disagree (``nodes``), and among them those on another chain
         (``rivals``). ``needs_all`` means that every node must agree.
         """
-        best = disagreement = self._with_highest(tips, needs_all=needs_all)
+        best = disagreement = self._compare_with_highest(tips, needs_all=needs_all)
         # While the rivals outnumber the best agreeing group, look for a larger group among them.
         while len(disagreement.rivals) > (best_group_size := len(tips) - len(best.nodes)):
             rival_tips = {node: tips[node] for node in disagreement.rivals}
-            disagreement = self._with_highest(rival_tips, needs_all=needs_all)
+            disagreement = self._compare_with_highest(rival_tips, needs_all=needs_all)
             rival_group_size = len(rival_tips) - len(disagreement.nodes)
             if rival_group_size > best_group_size:
                 outlier = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
@@ -78,7 +78,7 @@ class ChainComparison:
             best.reason = "; ".join(filter(None, (best.reason, grouped(best.behind))))
         return best
 
-    def _with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
+    def _compare_with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
         """Compare the nodes with the highest of these tips, marking those that lag or have forked."""
         disagreement = Disagreement()
         if len(set(tips.values())) == 1:
@@ -107,7 +107,7 @@ class ChainComparison:
             # A lagging node already fails, but it may also be on another chain. That matters if a fork is
             # known, or if a part of the nodes is enough to pass.
             if self.ledger.forked or not needs_all:
-                self._compare_late_nodes(
+                self._compare_lagging_nodes(
                     lagging, sorted(main_branch.nodes, key=tips.__getitem__), disagreement, needs_all
                 )
         return disagreement
@@ -143,7 +143,7 @@ class ChainComparison:
                 self._add_fork(disagreement, height, branch.nodes, hashes, main_branch.chain.get(height))
         return main_branch
 
-    def _compare_late_nodes(
+    def _compare_lagging_nodes(
         self, tips: Mapping[str, Point], main: Sequence[str], disagreement: Disagreement, needs_all: bool
     ) -> None:
         """Mark the lagging nodes that have forked from the leading group, or cannot be compared with it.
@@ -157,7 +157,7 @@ class ChainComparison:
         ledger = self.ledger
         leader = main[-1]
         unlinked = []
-        for tip, nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
+        for (tip_height, _), nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
             height = ledger.last_common_height(leader, nodes[0])
             own_block, leader_block = (
                 ledger.chain[node][height] if height is not None else None for node in (nodes[0], leader)
@@ -170,7 +170,7 @@ class ChainComparison:
                     dict.fromkeys(main, leader_block) | dict.fromkeys(nodes, own_block),
                     leader_block,
                 )
-            elif height is None or height < tip[0] - self.lag:
+            elif height is None or height < tip_height - self.lag:
                 # They have no recent height in common with the leader, so they may be on another chain.
                 unlinked += nodes
         # If these nodes outnumber the leading group, its tip may be an outlier's, so their lag proves
@@ -216,7 +216,8 @@ class ChainComparison:
         block counts as replaced if the reorg changed the whole list, and as unknown otherwise.
         """
         ledger, list_length = self.ledger, self.ledger.unchained[height]
-        if height > ledger.tip.get(node, (-1, ""))[0]:
+        tip_height, _ = ledger.tip.get(node, (-1, ""))
+        if height > tip_height:
             return "replaced"
         reorg_depths: list[int] = []
         for lowest_replaced, tip in ledger.rewrites.get(node, ()):

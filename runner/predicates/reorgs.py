@@ -56,6 +56,7 @@ class _Rewind(NamedTuple):
 @dataclass
 class _Reorg:
     after: float
+    """The reorg happened between this time and ``noticed``."""
     noticed: float
     lowest: int
     highest: int
@@ -79,37 +80,44 @@ class _NodeReorgs:
         """The time and former height of each advance after which no earlier block was read again."""
         self.rewind: _Rewind | None = None
         self._blocks: dict[int, _Block] = {}
-        self._filled: dict[int, float] = {}
-        self._empty: dict[int, float] = {}
+        self._first_seen_filled: dict[int, float] = {}
+        self._first_seen_empty: dict[int, float] = {}
         """Height → when it was first seen with a block, and without one."""
-        self._top, self._tip_seen = -1, -inf
+        self._top, self._tip_seen_at = -1, -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
         """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg.
 
         ``tip`` is the reported (height, hash), if any, and ``self.tip`` the node's previous height.
         """
+        tip_height = tip[0] if tip else self.tip
+        has_fallen = tip_height < self.tip
         # A fall after a restart is a rewind: the node may just replay its chain. The restart may be recorded
         # up to a second after this report.
-        if tip and tip[0] < self.tip and any(self._tip_seen < restart <= t + 1 for restart in restarts):
-            self.rewind = _Rewind(t, max(self.tip, self.rewind.tip if self.rewind else 0), -1, t)
-        elif tip and tip[0] < self.tip:
+        if has_fallen and any(self._tip_seen_at < restart <= t + 1 for restart in restarts):
+            former_tip = max(self.tip, self.rewind.tip if self.rewind else 0)
+            self.rewind = _Rewind(t, former_tip, replayed=-1, checked=t)
+        elif has_fallen:
             # Any other fall abandons the blocks above the new tip.
-            self.reorgs.append(_Reorg(self._tip_seen, t, tip[0] + 1, self.tip, self.tip))
-            self._blocks = {h: block for h, block in self._blocks.items() if h <= tip[0]}
-            self._top = self.tip = tip[0]
+            self.reorgs.append(
+                _Reorg(
+                    after=self._tip_seen_at, noticed=t, lowest=tip_height + 1, highest=self.tip, top=self.tip
+                )
+            )
+            self._blocks = {h: block for h, block in self._blocks.items() if h <= tip_height}
+            self._top = self.tip = tip_height
         for height, digest in points:
-            self._compare(t, height, digest, tip[0] if tip else self.tip)
+            self._store_block(t, height, digest, tip_height)
         if tip:
-            if self.rewind and tip[0] >= self.rewind.tip:
+            if self.rewind and tip_height >= self.rewind.tip:
                 self.rewind = None  # from here on, the former tip is read again like any other
             # The node left a tip that has not been read again, so a reorg to a longer chain could be hidden.
-            if self.verified < self.tip < tip[0]:
+            if self.verified < self.tip < tip_height:
                 self.unverified_since = min(self.unverified_since, t)
                 self.jumps.append((t, self.tip))
-            self.tip = tip[0]
+            self.tip = tip_height
             self._top = max(self._top, self.tip)
-            self._tip_seen = t
+            self._tip_seen_at = t
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
         """Return the least and the greatest number of blocks that a reorg replaced.
@@ -119,7 +127,7 @@ class _NodeReorgs:
         """
         min_depth = reorg.highest - reorg.lowest + 1
         max_depth = reorg.top - reorg.intact
-        if not self._empty:
+        if not self._first_seen_empty:
             return min_depth, max_depth
         possibly_replaced = range(reorg.intact + 1, reorg.top + 1)
 
@@ -133,14 +141,15 @@ class _NodeReorgs:
             }
 
         # Empty slots are not blocks.
-        filled, empty = seen_before_reorg(self._filled), seen_before_reorg(self._empty)
+        filled, empty = seen_before_reorg(self._first_seen_filled), seen_before_reorg(self._first_seen_empty)
         min_depth = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
         return min_depth, max(min_depth, max_depth - len(empty - filled))
 
-    def _compare(self, t: float, height: int, digest: str, tip: int) -> None:
+    def _store_block(self, t: float, height: int, digest: str, tip: int) -> None:
         """Store a block. If its height was reported earlier, record whether it was kept or replaced."""
         old, first_seen = self._blocks.get(height), t
-        (self._empty if digest == EMPTY else self._filled).setdefault(height, t)
+        first_seen_by_height = self._first_seen_empty if digest == EMPTY else self._first_seen_filled
+        first_seen_by_height.setdefault(height, t)
         if old is not None and old.first_seen < t:
             # Reading an earlier block again also checks the advances of the tip (``jumps``) since it was
             # first seen.
@@ -148,38 +157,54 @@ class _NodeReorgs:
             while self.jumps and old.first_seen < self.jumps[-1][0]:
                 self.jumps.pop()
             if old.digest != digest:
-                self._replaced(t, height, old)
+                self._record_replaced(t, height, old)
             elif digest != EMPTY:
                 first_seen = old.first_seen
-                self._kept(t, height, old)
+                self._record_kept(t, height, old)
         self._blocks[height] = _Block(digest, first_seen, last_seen=t, is_buried=height < tip)
 
-    def _since(self, block: _Block) -> list[_Reorg]:
+    def _reorgs_since(self, block: _Block) -> list[_Reorg]:
         """Return the reorgs noticed since a block was last seen, oldest first."""
         first = len(self.reorgs)
         while first and self.reorgs[first - 1].noticed >= block.last_seen:
             first -= 1
         return self.reorgs[first:]
 
-    def _replaced(self, t: float, height: int, old: _Block) -> None:
+    def _record_replaced(self, t: float, height: int, old: _Block) -> None:
         """Record a replaced block: as the end of a rewind, as part of a known reorg, or as a new reorg."""
         # The node restarted below its former tip (a rewind), and has now replaced a block from before that.
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
-                _Reorg(rewind.t, t, height, max(height, rewind.tip), self._top, rewind.replayed)
+                _Reorg(
+                    after=rewind.t,
+                    noticed=t,
+                    lowest=height,
+                    highest=max(height, rewind.tip),
+                    top=self._top,
+                    intact=rewind.replayed,
+                )
             )
             self.rewind = None
             return
         # Widen a reorg that was noticed after the old block was last seen, and that may have covered its
         # height.
-        for reorg in self._since(old):
+        for reorg in self._reorgs_since(old):
             is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
             if is_inside and not self._is_separate(reorg, height, old):
                 reorg.is_buried = old.is_buried if height < reorg.lowest else reorg.is_buried
                 reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
                 return
         top = max(self._top, height)
-        self.reorgs.append(_Reorg(old.last_seen, t, height, height, top, is_buried=old.is_buried))
+        self.reorgs.append(
+            _Reorg(
+                after=old.last_seen,
+                noticed=t,
+                lowest=height,
+                highest=height,
+                top=top,
+                is_buried=old.is_buried,
+            )
+        )
 
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
         """Return whether the replaced block ``old`` at ``height`` may belong to another reorg than ``reorg``.
@@ -201,7 +226,7 @@ class _NodeReorgs:
             block.digest != EMPTY and block.first_seen <= higher_seen_at for block in between
         )
 
-    def _kept(self, t: float, height: int, old: _Block) -> None:
+    def _record_kept(self, t: float, height: int, old: _Block) -> None:
         """Use a block that was found unchanged to narrow the bounds of the rewind and of recent reorgs.
 
         A rewind is a restart below the former tip. Of a reorg, ``intact`` is the greatest height known to be
@@ -209,7 +234,7 @@ class _NodeReorgs:
         """
         if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
             self.rewind = rewind._replace(replayed=height, checked=t)
-        for reorg in self._since(old):
+        for reorg in self._reorgs_since(old):
             if height < reorg.lowest and old.first_seen <= reorg.after:
                 reorg.intact = max(reorg.intact, height)
             elif reorg.highest < height <= reorg.top:  # the block was on the new chain already
@@ -249,23 +274,23 @@ class Reorgs:
         node_reorgs = self._nodes.get(node) or _NodeReorgs()
         search_s = SEARCH_SAMPLES * sample_s
         depths = [
-            Depth(*node_reorgs.bounds(reorg), now - reorg.noticed < search_s)
+            Depth(*node_reorgs.bounds(reorg), searching=now - reorg.noticed < search_s)
             for reorg in node_reorgs.reorgs
             if reorg.noticed >= since
         ]
         # The node restarted below its former tip. Any block that it has not replayed yet may still be
         # replaced.
         if rewind := node_reorgs.rewind:
-            depths.append(Depth(0, rewind.tip - rewind.replayed, now - rewind.checked < search_s))
+            depths.append(Depth(most=rewind.tip - rewind.replayed, searching=now - rewind.checked < search_s))
         if now - node_reorgs.unverified_since > REREAD_SAMPLES * sample_s:
-            depths.append(Depth(0, node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
+            depths.append(Depth(most=node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
         # A jump is (time, former height) of an advance after which no earlier block was read again. Take the
         # latest one for which that re-read is overdue.
         old_jump_count = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
         if old_jump_count:
             jumped_at, former_height = node_reorgs.jumps[old_jump_count - 1]
             if jumped_at >= since:
-                depths.append(Depth(0, former_height))  # the jump may have replaced the whole chain
+                depths.append(Depth(most=former_height))  # the jump may have replaced the whole chain
         return deepest(*depths)
 
     def _catch_up(self) -> None:

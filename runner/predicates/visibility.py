@@ -42,7 +42,8 @@ class Visibility:
     def interrupt(self, since: float, *, node: str = "", fact: str = "") -> None:
         """Record that a node (default: every node) or one of its facts is unobserved after ``since``."""
         spans = self._spans.setdefault((node, fact), [])
-        if not spans or spans[-1][1] != inf:
+        is_already_open = spans and spans[-1][1] == inf
+        if not is_already_open:
             spans.append((since, inf))
 
     def resume(self, t: float, *, node: str = "", fact: str = "") -> None:
@@ -54,9 +55,9 @@ class Visibility:
         spans = self._spans.get((node, fact))
         if spans and spans[-1][1] == inf:
             spans[-1] = spans[-1][0], t
-        # Only if the whole node resumes, not just one of its facts.
-        for polled_fact, poll in () if fact else self._lone_polls.get(node, {}).items():
-            self.polls[polled_fact][node] = [poll]
+        if not fact:  # the whole node resumes
+            for polled_fact, poll in self._lone_polls.get(node, {}).items():
+                self.polls[polled_fact][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
         """Record a node's response that arrived at ``t``, for facts that may be polled less often than
@@ -88,10 +89,13 @@ class Visibility:
     def due(self, node: str, fact: str) -> float:
         """Return the time at which a node's next poll of a fact is overdue, so that its last value expires.
 
-        Return inf if there are too few polls to know their interval. A poll is (request time, arrival time).
+        Return inf if there are too few polls to know their interval.
         """
         polls = self.polls.get(fact, {}).get(node, ())
-        return polls[-1][1] + LATE * _interval_s(polls) if len(polls) > 1 else inf
+        if len(polls) < 2:
+            return inf
+        _, last_arrival = polls[-1]
+        return last_arrival + LATE * _interval_s(polls)
 
     def poll_interval_s(self, fact: str) -> float:
         """Return the recent time between two polls of a fact; 0 if it comes with every sample."""
@@ -109,7 +113,8 @@ class Visibility:
             spans.append((due, inf))
         for start, end in sorted(spans):
             if merged and start < merged[-1][1]:
-                merged[-1] = merged[-1][0], max(end, merged[-1][1])
+                previous_start, previous_end = merged[-1]
+                merged[-1] = previous_start, max(end, previous_end)
             else:
                 merged.append((start, end))
         return merged

@@ -57,13 +57,10 @@ def markdown(gate: Mapping[str, Any]) -> str:
     lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
     lines += [f"| {' | '.join(map(escape_markdown, row(series)))} |" for series in gate["series"]]
-    footnotes = notes(gate)
-    return (
-        "\n".join(
-            [*lines, *([""] if footnotes else []), *(f"{escape_markdown(text)}  " for text in footnotes)]
-        )
-        + "\n"
-    )
+    if footnotes := notes(gate):
+        lines.append("")
+        lines += [f"{escape_markdown(text)}  " for text in footnotes]  # two spaces make a line break
+    return "\n".join(lines) + "\n"
 
 
 def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
@@ -93,9 +90,10 @@ def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[st
 
 def _first_with_overflow(texts: list[str], limit: int, noun: str) -> list[str]:
     """Return the first ``limit`` texts, and a line that counts the others."""
-    return texts[:limit] + (
-        [f"… and {count(len(texts) - limit, noun)} in gate.json"] if texts[limit:] else []
-    )
+    shown, omitted = texts[:limit], texts[limit:]
+    if omitted:
+        shown.append(f"… and {count(len(omitted), noun)} in gate.json")
+    return shown
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:

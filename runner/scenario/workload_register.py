@@ -15,7 +15,11 @@ from runner.scenario.workload_request import parse_request, request_text
 from runner.workload.config import REQUEST_VARIABLES, Register, RequestTemplate
 
 _VARIABLE = re.compile(r"\$([a-z][a-z0-9_]*)")
-_STEMS = {"send": ("key", "value"), "read": ("key",), "cas": ("key", "value", "expected", "revision")}
+_ALLOWED_VARIABLES = {
+    "send": ("key", "value"),
+    "read": ("key",),
+    "cas": ("key", "value", "expected", "revision"),
+}
 """Request → its variables, without the suffixes of their encodings."""
 
 
@@ -83,7 +87,8 @@ def _read_register_request(
         text = f"a register's 'program' gets all operations: put it in 'send', and remove '{key}'"
         context.report.add((*loc, key), text, key=True)
         return None
-    request = parse_request(fields, (raw.get("register") or raw["register_"])[key], (*loc, key), context)
+    raw_register = raw.get("register") or raw["register_"]  # the model field's alias, or its name
+    request = parse_request(fields, raw_register[key], (*loc, key), context)
     if request is not None:
         _check_variables(key, request, (*loc, key), context)
     return request
@@ -102,18 +107,18 @@ def _base_variables(request: RequestTemplate) -> set[str]:
 def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Context) -> None:
     """Report a register request that is a command, uses a foreign variable or lacks a required one.
 
-    ``key`` is ``send``, ``read`` or ``cas``, and ``_STEMS[key]`` lists the variables that it may use.
+    ``key`` is ``send``, ``read`` or ``cas``.
     """
     if request.ask.command:
         text = "a register cannot use 'command', whose exit code is ambiguous: use 'http', 'rpc' or 'program'"
         context.report.add(loc, text, key=True)
         return
     used = _base_variables(request)
-    for name in sorted(used - {*_STEMS[key]}):
-        allowed = ", ".join(f"${stem}" for stem in _STEMS[key])
+    for name in sorted(used - {*_ALLOWED_VARIABLES[key]}):
+        allowed = ", ".join(f"${stem}" for stem in _ALLOWED_VARIABLES[key])
         context.report.add(loc, f"a register's '{key}' cannot use '${name}': use {allowed}", key=True)
     # The first two variables, ``$key`` and ``$value``, are required where they are allowed.
-    for name in (name for name in _STEMS[key][:2] if name not in used):
+    for name in (name for name in _ALLOWED_VARIABLES[key][:2] if name not in used):
         context.report.add(loc, f"a register's '{key}' must contain '${name}'", key=True)
 
 

@@ -28,26 +28,19 @@ def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[An
     return [row for match, spread in all_spreads.items() for row in _rows(match, spread, index.start)]
 
 
-def _rows(pattern: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
+def _rows(pattern: str, spread: Spread, timeline_start: float) -> Iterator[tuple[Any, ...]]:
     """Yield a row of ``COLUMNS`` for each message and each node that had to receive it.
 
     A sighting is a node's first log line about a message, and the origin is the node with the earliest.
-    ``zero`` is the time from which the rows' times count.
     """
     for message, phase, receivers in spread.messages:
         origin, start = message.first_sighting()
-        message_cells = round(start - zero, 6), pattern, message.id, phase, origin
+        message_cells = round(start - timeline_start, 6), pattern, message.id, phase, origin
         observed_ms = round(1000 * (spread.end - start), 3)
         for node in receivers:
             if (sighting := message.sightings.get(node)) is None:
                 yield *message_cells, node, False, None, observed_ms, None
             else:
                 is_stamped = None not in (sighting.stamp, message.sightings[origin].stamp)
-                yield (
-                    *message_cells,
-                    node,
-                    True,
-                    round(1000 * (sighting.t - start), 3),
-                    observed_ms,
-                    is_stamped,
-                )
+                delay_ms = round(1000 * (sighting.t - start), 3)
+                yield *message_cells, node, True, delay_ms, observed_ms, is_stamped

@@ -21,6 +21,7 @@ _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
 _IN_MODIFY = 2
 _AT_FDCWD, _FSPICK_CLOEXEC, _RECONFIGURE = -100, 1, 7
+_SET_FLAG, _SET_STRING = 0, 1  # commands of fsconfig(2), like _RECONFIGURE
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -91,12 +92,11 @@ def reconfigure(target: str, *, flag: str | None = None, **values: str) -> None:
     fd = _libc.syscall(_FSPICK, _AT_FDCWD, path, _FSPICK_CLOEXEC)
     _check(fd, f"fspick {target}")
     try:
-        # fsconfig command 0 sets a flag, and command 1 a string option.
         if flag is not None:
-            _check(_libc.syscall(_FSCONFIG, fd, 0, flag.encode(), None, 0), f"set {flag} of {target}")
+            _check(_libc.syscall(_FSCONFIG, fd, _SET_FLAG, flag.encode(), None, 0), f"set {flag} of {target}")
         for name, value in values.items():
             arguments = (name.encode(), value.encode(), 0)
-            _check(_libc.syscall(_FSCONFIG, fd, 1, *arguments), f"set {name} of {target}")
+            _check(_libc.syscall(_FSCONFIG, fd, _SET_STRING, *arguments), f"set {name} of {target}")
         _check(_libc.syscall(_FSCONFIG, fd, _RECONFIGURE, None, None, 0), f"reconfigure {target}")
     finally:
         os.close(fd)

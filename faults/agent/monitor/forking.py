@@ -57,4 +57,4 @@ def _init_child(keep_fds: set[int], comm_name: str) -> None:
     scheduling_priority.raise_priority()
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:
         comm.write(comm_name)
-    gc.freeze()
+    gc.freeze()  # keep the garbage collector away from inherited objects, so that their pages stay shared

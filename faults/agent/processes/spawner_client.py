@@ -37,7 +37,9 @@ class Spawner:
         self._on_child_exit = exited
         self._on_lost = lost
         self._pending_forks: dict[str, tuple[int, Forked]] = {}
+        """Node → the write end of its gate (the pipe that releases the forked process), and its callback."""
         self._unsent: deque[tuple[bytes, int, int]] = deque()
+        """Queued fork requests, each with the node's network namespace and the read end of its gate."""
         self._socket: socket.socket | None = None
         self.pid = 0
 

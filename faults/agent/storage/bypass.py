@@ -56,6 +56,7 @@ def _synchronous_files(pid: int) -> Iterator[str]:
             path = os.readlink(f"/proc/{pid}/fd/{descriptor}")
             if path.startswith("/"):
                 with open(f"/proc/{pid}/fdinfo/{descriptor}", "rb") as file:
-                    flags = int(file.read().partition(b"flags:")[2].split()[0], 8)
-                if flags & O_DSYNC:
+                    _, _, after_label = file.read().partition(b"flags:")
+                    flags = int(after_label.split()[0], base=8)
+                if flags & O_DSYNC:  # O_SYNC includes this bit
                     yield path

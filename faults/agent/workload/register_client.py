@@ -63,8 +63,9 @@ class RegisterClient:
         self._register_index = 0
         self._last_read: dict[int, tuple[str, str]] = {}
         """Register → the value and the revision that this stream last read."""
-        self._needs_control = True  # until the compare-and-set self-test has a result
+        self._needs_self_test = True  # until the compare-and-set self-test has a result
         self._pending: dict[Key, tuple[Call, int, float]] = {}
+        """Request → its call, the index of its register, and its start time."""
         self._finished: list[list[Any]] = []
         self._transport = open_transport(factory, described, self._on_response)
         self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
@@ -85,7 +86,7 @@ class RegisterClient:
         key, value = register_key(self._prefix, self._register_index), written_value(*request_key)
         if self._has_cas and self._random.random() < 0.5:
             # As a self-test, first expect a value that was never written: the store must reject the CAS.
-            if self._needs_control:
+            if self._needs_self_test:
                 return Call(CAS, key, value, expected=NEVER_WRITTEN, revision=NO_REVISION)
             if self._register_index in self._last_read:
                 last_value, last_revision = self._last_read[self._register_index]
@@ -105,7 +106,7 @@ class RegisterClient:
                 self._last_read[index] = value, response.revision
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
             # The self-test, a compare-and-set that expects a value that was never written, has a result.
-            self._needs_control = False
+            self._needs_self_test = False
         start_and_end_us = int(started_at * 1e6), ceil(at * 1e6)
         # A row is: request number, kind, register, start, end, outcome, and the value read or expected.
         self._finished.append(

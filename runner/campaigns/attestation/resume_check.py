@@ -37,6 +37,7 @@ def alterations(path: Path) -> list[str]:
 
 def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: Path) -> bool:
     """Return whether a difference from the manifest is one that an earlier resume cannot have caused."""
+    # For a file of a trial, ``rest`` is the trial's folder, followed by the path within that folder.
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
         return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended

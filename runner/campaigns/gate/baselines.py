@@ -37,7 +37,8 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
     Raises GateFolderError if a later one is unreadable: skipping it could leave ``slower`` unapplied.
     """
     # Folders are named DATE-TIME-NAME, with a number if that is taken. This identifies an unreadable gate.
-    folder_pattern = re.compile(rf"\d+-\d+-{re.escape(folder_name(name).split('-', 2)[2])}(-\d+)?")
+    _date, _time, safe_name = folder_name(name).split("-", 2)
+    folder_pattern = re.compile(rf"\d+-\d+-{re.escape(safe_name)}(-\d+)?")
     for path in sorted(filter(state.is_gate, out.glob("*/")), key=_natural_sort_key, reverse=True):
         if but is not None and path.samefile(but):
             continue
@@ -47,7 +48,7 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
             if folder_pattern.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        cache = stored.cache
+        cache = stored.cache  # its gate.json, whereas ``decision`` is recomputed from the trials
         has_finished = cache is None or cache.is_over
         # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
         is_damaged_launch = cache and cache.answer == "launch" and stored.history.problems

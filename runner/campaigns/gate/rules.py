@@ -142,10 +142,9 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {allowed} allowed"
     if len(inconclusive_results) <= allowed:
         return Rule("inconclusive", support=[text])
-    return Rule(
-        "inconclusive",
-        gaps=[f"{text}; {inconclusive_results[0].trial}: {'; '.join(inconclusive_results[0].reasons[:1])}"],
-    )
+    first = inconclusive_results[0]
+    first_reason = first.reasons[0] if first.reasons else ""
+    return Rule("inconclusive", gaps=[f"{text}; {first.trial}: {first_reason}"])
 
 
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
@@ -221,9 +220,8 @@ def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
         elif math.isinf(comparison.before_s):
             rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
         else:
-            (rule.failures if comparison.is_slower else rule.support).append(
-                f"{label}: {_describe_change(comparison)}"
-            )
+            evidence = rule.failures if comparison.is_slower else rule.support
+            evidence.append(f"{label}: {_describe_change(comparison)}")
 
 
 def _describe_change(comparison: Comparison) -> str:

@@ -42,11 +42,9 @@ def _phase(plan: Plan, now_s: float) -> dict[str, str]:
         occurrence for occurrence in started if occurrence.end_s is None or occurrence.end_s > now_s
     ]:
         return {"during": max(active, key=lambda occurrence: occurrence.start_s).name}
-    return (
-        {"after": max(started, key=lambda occurrence: occurrence.last_s).name}
-        if started
-        else {"before": "faults"}
-    )
+    if started:
+        return {"after": max(started, key=lambda occurrence: occurrence.last_s).name}
+    return {"before": "faults"}
 
 
 def _require_observed(scenario: Scenario, running: Scenario) -> None:

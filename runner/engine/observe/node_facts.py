@@ -147,7 +147,7 @@ class QueryState:
 
         A query by height also forgets the block that it last returned.
         """
-        self._read = None
+        self._read = None  # drop the cached parse result
         if self.definition.is_by_height:
             self.facts = {}
 
@@ -326,9 +326,9 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
     errors: dict[str, str] = {}
     for query in by_precedence(queries):
         query_settings = query.definition.spec
-        for name in (
-            fact for fact in query.definition.observer.facts if fact not in facts and not is_peer_fact(fact)
-        ):
+        for name in query.definition.observer.facts:
+            if name in facts or is_peer_fact(name):
+                continue
             if query_settings.is_derived and (failed_inputs := inputs_of(query_settings.facts[name], errors)):
                 errors.setdefault(name, errors[failed_inputs[0]])
             elif query.why and not query.definition.on_demand:
@@ -391,6 +391,7 @@ def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_
         for fact in other.definition.observer.points
     }
     state.facts = {name: value for name, value in state.facts.items() if name not in tip_facts}
+    # A value that is a list is a block: [height, hash].
     if state.facts and isinstance(tip_height, int):
         state.facts = {
             name: value

@@ -109,7 +109,7 @@ class ObserverProbe:
 
     def _failure(self, query: NodeQuery, reply: Mapping[str, Any]) -> str:
         """Describe a failed request with its likely remedy; return an empty string for a success."""
-        if reply["status"] // 100 == 2:
+        if 200 <= reply["status"] < 300:
             return ""
         reason = str(reply.get("why") or f"status {reply['status']}")
         if reason == "refused":
@@ -127,6 +127,7 @@ class ObserverProbe:
         self, selectors: Mapping[str, str], request: Mapping[str, Any], reading: Reading
     ) -> dict[str, MissingFact]:
         """Scrape all metrics for suggestions, because the query itself returns only the selected ones."""
+        # A request's ``keep`` field is its filter of metrics.
         [reply] = self._client.fetch([{key: value for key, value in request.items() if key != "keep"}])
         return {
             name: MissingFact(

@@ -51,9 +51,8 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     disproved = False
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     for node in nodes:
-        blocked_hostnames = (
-            index.model_timeline.state((interval.start + end) / 2).get("dns", {}).get(node, ())
-        )
+        state_midway = index.model_timeline.state((interval.start + end) / 2)
+        blocked_hostnames = state_midway.get("dns", {}).get(node, ())
         before = _last_responses(index, node, 0.0, interval.start)
         after = _first_responses(index, node, end, float("inf"))
         reason = _baseline_problem(before, blocked_hostnames)
@@ -214,13 +213,10 @@ class DnsMeasurement(Measurement):
             last_query_s = (
                 now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             )
-            # Query once the change has settled, and again near the end of an active fault. Skip both if the
-            # phase is too short for a query.
-            for node, hosts in (
-                self._blocked_hosts.get(occurrence.name, {}).items()
-                if available_s > MIN_QUERY_TIMEOUT_S
-                else ()
-            ):
+            if available_s <= MIN_QUERY_TIMEOUT_S:  # the phase is too short for a query
+                continue
+            # Query once the change has settled, and again near the end of an active fault.
+            for node, hosts in self._blocked_hosts.get(occurrence.name, {}).items():
                 self._run.at(
                     now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended_occurrence)
                 )
@@ -241,6 +237,7 @@ class DnsMeasurement(Measurement):
         queried = [*sorted(hosts), CONTROL]
         timeout = min(available_s, QUERY_TIMEOUT_S)
         callback = partial(self._journal_responses, node, self._run.now())
+        # ``eye`` addresses the agent's monitor process.
         self._run.ask("resolve", callback, eye=True, node=node, hosts=queried, timeout=timeout)
 
     def _journal_responses(self, node: str, asked_at: float, reply: Mapping[str, Any]) -> None:

@@ -25,7 +25,7 @@ class Outage:
     why: str
 
     def text(self, zero: float) -> str:
-        """Describe the outage, with times on the timeline."""
+        """Describe the outage, with times relative to ``zero``, the start of the timeline."""
         until = "on" if self.reconnected_at is None else f"to {self.reconnected_at - zero:.1f} s"
         detail = f": {self.why}" if self.why else ""
         return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{detail}"
@@ -88,9 +88,11 @@ class UnlocatedNodes:
                 self._missing.setdefault(
                     node, (float(event["t"]), str(event.get("host")), str(event["text"]))
                 )
-        # The node is found once it has processes, or is reported by the host that had lost it.
-        elif node in self._missing and (event.get("pids") or event.get("host") == self._missing[node][1]):
-            del self._missing[node]
+        elif node in self._missing:
+            _, missing_on_host, _ = self._missing[node]
+            # The node is found once it has processes, or is reported by the host that had lost it.
+            if event.get("pids") or event.get("host") == missing_on_host:
+                del self._missing[node]
 
     def since(self, node: str) -> float | None:
         """Return the time since which a node is unobservable, or None if it has been found."""

@@ -52,7 +52,9 @@ class StepTargets:
             return self.roster
         judged = self._occurrences.get(occurrence)
         relevant_by_step = [
-            [judged] if judged and judged.step == step else _relevant(repeats, begun, t + BEFORE_S)
+            [judged]
+            if judged and judged.step == step
+            else _occurrences_in_window(repeats, begun, t + BEFORE_S)
             for step, repeats in self._varying_steps.items()
         ]
         key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
@@ -68,12 +70,15 @@ class StepTargets:
         return self._rosters[key]
 
 
-def _relevant(repeats: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:
+def _occurrences_in_window(repeats: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:
     """Return a step's occurrences from the latest one at ``begun`` to the latest one at ``now``.
 
     ``repeats`` is sorted by start. At a time before all of them, the first one counts as the latest.
     """
-    first, last = (
-        max(1, bisect_right(repeats, t, key=lambda occurrence: occurrence.start)) for t in (begun, now)
-    )
-    return repeats[first - 1 : max(first, last)]
+
+    def latest_index(t: float) -> int:
+        started_count = bisect_right(repeats, t, key=lambda occurrence: occurrence.start)
+        return max(0, started_count - 1)
+
+    first, last = latest_index(begun), latest_index(now)
+    return repeats[first : max(first, last) + 1]

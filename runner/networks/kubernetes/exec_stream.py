@@ -24,7 +24,7 @@ STDIN, STDOUT, STDERR, STATUS, CLOSE = 0, 1, 2, 3, 255
 CHUNK = 1 << 16
 MAX_BUFFERED_BYTES = 1 << 22
 """The bytes buffered per direction before backpressure applies."""
-_CONTINUED, _BINARY, _ENDED, _PING, _PONG = 0, 2, 8, 9, 10
+_CONTINUATION, _BINARY, _CONNECTION_CLOSE, _PING, _PONG = 0, 2, 8, 9, 10
 _WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError, BlockingIOError)
 
 
@@ -83,15 +83,15 @@ class ExecStream:
         """The tail of the command's stderr."""
         self.status: dict[str, object] | None = None
         """The exit status reported by the API server; None if it has not arrived."""
-        self._input, self.write_fd = os.pipe()
-        self.read_fd, self._output = os.pipe()
+        self._input_fd, self.write_fd = os.pipe()
+        self.read_fd, self._output_fd = os.pipe()
         self._abort_read_fd, self._abort_write_fd = os.pipe()
         self._lock = threading.Lock()
         self._to_server: deque[bytes] = deque()
         self._to_caller: deque[bytes] = deque()
         self._channel = STDOUT
         self._frames = FrameParser()
-        for fd in (self._input, self._output):
+        for fd in (self._input_fd, self._output_fd):
             os.set_blocking(fd, False)
         sock.setblocking(False)
         self._thread = threading.Thread(target=self._run, name="exec", daemon=True)
@@ -122,10 +122,10 @@ class ExecStream:
             while self._poll_once():
                 pass
         with contextlib.suppress(OSError):
-            os.set_blocking(self._output, True)
+            os.set_blocking(self._output_fd, True)
             while self._to_caller and self._abort_write_fd >= 0:  # flush unless the caller aborted
-                os.write(self._output, self._to_caller.popleft())
-        for fd in (self._output, self._abort_read_fd, self._input, self._stderr_file):
+                os.write(self._output_fd, self._to_caller.popleft())
+        for fd in (self._output_fd, self._abort_read_fd, self._input_fd, self._stderr_file):
             if fd is not None and fd >= 0:
                 os.close(fd)
         self.end()
@@ -141,12 +141,12 @@ class ExecStream:
         # With an empty event mask, poll still reports that the other end of a pipe was closed.
         poll.register(self._abort_read_fd, 0)
         can_receive = _buffered_bytes(self._to_caller) < MAX_BUFFERED_BYTES
-        if self._input >= 0 and _buffered_bytes(self._to_server) < MAX_BUFFERED_BYTES:
-            poll.register(self._input, select.POLLIN)
+        if self._input_fd >= 0 and _buffered_bytes(self._to_server) < MAX_BUFFERED_BYTES:
+            poll.register(self._input_fd, select.POLLIN)
         if self._to_caller:
-            poll.register(self._output, select.POLLOUT)
+            poll.register(self._output_fd, select.POLLOUT)
         else:
-            poll.register(self._output, 0)
+            poll.register(self._output_fd, 0)
         mask = (select.POLLIN if can_receive else 0) | (select.POLLOUT if self._to_server else 0)
         if mask:  # otherwise a hangup during backpressure would cause a busy loop
             poll.register(self._sock, mask)
@@ -155,9 +155,9 @@ class ExecStream:
         ready = dict(poll.poll(0 if has_buffered_data else None))
         if self._abort_read_fd in ready:
             return False
-        if self._input in ready:
+        if self._input_fd in ready:
             self._read_input()
-        if ready.get(self._output):
+        if ready.get(self._output_fd):
             self._write_output()
         if self._to_server:
             self._send()
@@ -167,19 +167,19 @@ class ExecStream:
 
     def _read_input(self) -> None:
         """Queue the caller's input for the command's stdin; at EOF, tell the server to close that channel."""
-        data = os.read(self._input, CHUNK)
+        data = os.read(self._input_fd, CHUNK)
         if data:
             self._to_server.append(frame(bytes([STDIN]) + data))
             return
-        os.close(self._input)
-        self._input = -1
+        os.close(self._input_fd)
+        self._input_fd = -1
         self._to_server.append(frame(bytes([CLOSE, STDIN])))
 
     def _write_output(self) -> None:
         """Write buffered output. Raises OSError if the reader has closed the pipe."""
         if not self._to_caller:  # with nothing to write, poll reports this pipe only if it was closed
             raise BrokenPipeError
-        written = os.write(self._output, self._to_caller[0])
+        written = os.write(self._output_fd, self._to_caller[0])
         _drop_sent(self._to_caller, written)
 
     def _send(self) -> None:
@@ -197,7 +197,7 @@ class ExecStream:
         for opcode, body in self._frames.take(data):
             if opcode == _PING:
                 self._to_server.append(frame(body, _PONG))
-            elif opcode == _ENDED:
+            elif opcode == _CONNECTION_CLOSE:
                 return False
             elif opcode != _PONG and body:
                 self._dispatch_payload(opcode, body)
@@ -205,7 +205,7 @@ class ExecStream:
 
     def _dispatch_payload(self, opcode: int, body: bytes) -> None:
         """Route a frame's payload by channel. The first byte of a message is its channel number."""
-        if opcode != _CONTINUED:
+        if opcode != _CONTINUATION:
             self._channel, body = body[0], body[1:]
         if self._channel == STDOUT and body:
             self._to_caller.append(body)
@@ -233,9 +233,12 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
     stream.wait(1)
     timer.cancel()
     if stream.status is None or stream.status.get("status") != "Success":
-        lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()[-1:]
-        reasons = lines or [str((stream.status or {}).get("message", "no response"))]
-        raise ValueError(reasons[0].removeprefix("seatrial: ")[:300])
+        stderr_lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()
+        if stderr_lines:
+            reason = stderr_lines[-1]
+        else:
+            reason = str((stream.status or {}).get("message", "no response"))
+        raise ValueError(reason.removeprefix("seatrial: ")[:300])
     return stdout
 
 

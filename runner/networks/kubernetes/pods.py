@@ -174,7 +174,10 @@ def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _was_killed(container: Mapping[str, Any]) -> bool:
-    """Return whether a container is not waiting, or last died of a SIGKILL other than OOM."""
+    """Return whether a waiting container was killed (by SIGKILL, but not OOM) instead of failing by itself.
+
+    Any other container gives True, so that only the waiting ones decide ``Pod.was_killed``.
+    """
     if "waiting" not in container["state"]:
         return True
     last = container.get("lastState", {}).get("terminated", {})
@@ -217,7 +220,8 @@ def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
     slots: dict[tuple[str, str], int] = {}
     for pod in sorted((pod for pod in present if not pod.keeps_name), key=_by_age):
         number = slots[pod.workload] = slots.get(pod.workload, 0) + 1
-        by_name[f"{pod.workload[1]}-{number}"] = pod
+        _, workload_name = pod.workload
+        by_name[f"{workload_name}-{number}"] = pod
     return by_name
 
 
@@ -239,4 +243,5 @@ def node_for(pod: Pod, nodes: Mapping[str, Pod], lost: Sequence[str]) -> str | N
     on_same_host = [node for node in free_slots if nodes[node].host == pod.host]
     if pod.workload_kind == "DaemonSet":
         free_slots = on_same_host
-    return next(iter([*on_same_host, *free_slots]), None)
+    candidates = on_same_host or free_slots
+    return candidates[0] if candidates else None
