@@ -27,8 +27,9 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     Pass ``avoid_busy=False`` for sets that may overlap other steps' targets (``peers``, a side). Raises
     ChoiceError (no match, too few nodes, an unknown name) and Undecided (facts or a graph are needed).
     """
-    criterion = graph_criterion(wanted.by)  # (measure, graph), or None
-    if criterion and criterion[0] != "cut_vertex" and wanted.pick is None:
+    measure, _graph = graph_criterion(wanted.by) or (None, None)
+    ranks_nodes = measure not in (None, "cut_vertex")
+    if ranks_nodes and wanted.pick is None:
         raise ChoiceError(f"'by: {wanted.by}' ranks the nodes: add 'pick' to set how many to target")
     named_explicitly, candidates = _resolve_names(wanted.of or ("nodes",), pool)
     nodes = [n for n in pool.nodes if n.name in candidates and _matches(n, wanted)]
@@ -93,8 +94,11 @@ def _pick(
                 "targeted by an overlapping step of the same kind"
             )
         # An invalid count is reported below, without waiting for a graph.
-        invalid = count == 0 or count == len(nodes) > 1
-        chosen = [n.name for n in candidates[:count]] if invalid else _take(selector, candidates, count, pool)
+        selects_all_of_several = count == len(nodes) and len(nodes) > 1
+        if count == 0 or selects_all_of_several:
+            chosen = [n.name for n in candidates[:count]]
+        else:
+            chosen = _take(selector, candidates, count, pool)
     if not chosen:
         raise ChoiceError(
             f"{describe(selector)}: {selector.pick} of {len(nodes)} {noun} rounds to zero {noun}"
@@ -181,8 +185,11 @@ def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) ->
     skipped = [(stake, i) for i, (name, stake) in enumerate(stakes) if name not in taken_names]
     if skipped:
         lightest_stake, lightest_index = min(skipped)
-        if weight + lightest_stake - target < target - weight:
-            taken.append(stakes[lightest_index][0])
+        overshoot = weight + lightest_stake - target
+        shortfall = target - weight
+        if overshoot < shortfall:
+            lightest_name, _ = stakes[lightest_index]
+            taken.append(lightest_name)
     return taken
 
 

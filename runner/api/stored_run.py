@@ -104,7 +104,8 @@ class Run:
         from runner.api.frames import frame
 
         with _journal(self.folder) as journal:
-            rows = requests.request_rows(index_of(journal)[0])
+            index, _event_count = index_of(journal)
+            rows = requests.request_rows(index)
         return frame(requests.COLUMNS, rows, {"time_s": "float", "latency_ms": "float", "lost": "boolean"})
 
     def deliveries(self) -> pd.DataFrame:

@@ -86,7 +86,7 @@ class OccurrenceIndex:
             self.add(occurrence)
 
     def add(self, trial: PlannedOccurrence) -> None:
-        """Add a fault occurrence to the index."""
+        """Index the fault occurrence ``trial``. For a ``start`` step, record when each node is first up."""
         self._by_step.setdefault(trial.step, []).append(trial)
         self._times.add(trial.start_s, trial.last_s, trial)
         if "started" in trial.fault.claims():
@@ -97,9 +97,10 @@ class OccurrenceIndex:
 
     def by_name(self, name: str) -> list[PlannedOccurrence]:
         """Return all fault occurrences of the named step, or the single occurrence with this name."""
+        step_name, _, _ = name.partition(".")
         return [
             occurrence
-            for occurrence in self._by_step.get(name.partition(".")[0], ())
+            for occurrence in self._by_step.get(step_name, ())
             if name in (occurrence.step, occurrence.name)
         ]
 

@@ -83,16 +83,18 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
         for j, baseline_block in enumerate(baseline_blocks)
         if block & baseline_block
     }
-    # ``source`` and ``target`` are such intersections, as (phase block, baseline block). Count the links
-    # between two of them if their condition differs from the baseline's; no node has a link to itself.
     unshaped = LinkCondition()
-    return sum(
-        size * (sizes[target] - (source == target))
-        for source, size in sizes.items()
-        for target in sizes
-        if conditions.get((source[0], target[0]), unshaped)
-        != baseline_conditions.get((source[1], target[1]), unshaped)
-    )
+    degraded_count = 0
+    for source, source_size in sizes.items():
+        source_block, source_baseline_block = source
+        for target, target_size in sizes.items():
+            target_block, target_baseline_block = target
+            condition = conditions.get((source_block, target_block), unshaped)
+            if condition != baseline_conditions.get((source_baseline_block, target_baseline_block), unshaped):
+                # No node has a link to itself.
+                links_per_node = target_size - 1 if source == target else target_size
+                degraded_count += source_size * links_per_node
+    return degraded_count
 
 
 def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
@@ -118,10 +120,8 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
         return
     reported: set[str] = set()
     for phase in predicted:
-        delays = [
-            condition.delay_s + condition.jitter_s
-            for condition in phase.model.on_links(LinkCondition)[1].values()
-        ]
+        _, conditions = phase.model.on_links(LinkCondition)
+        delays = [condition.delay_s + condition.jitter_s for condition in conditions.values()]
         if max(delays, default=0.0) < LONG_DELAY_S:
             continue
         steps = [name for name in phase.active if "shaped" in plan.index.by_name(name)[0].fault.claims()]
@@ -143,8 +143,8 @@ def _max_delay_s(plan: Plan) -> float:
     applied to that link at once.
     """
     baseline_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.baseline_links)
-    # ``on_links`` returns (groups of nodes, link condition by pair of groups).
-    baseline_conditions = baseline_model.on_links(LinkCondition)[1].values()
+    _, conditions_by_block_pair = baseline_model.on_links(LinkCondition)
+    baseline_conditions = conditions_by_block_pair.values()
     total_fault_delay_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
     return (
         max((condition.delay_s + condition.jitter_s for condition in baseline_conditions), default=0.0)

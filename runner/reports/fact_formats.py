@@ -20,7 +20,8 @@ def text_lines(table: FactTable, *, changes: bool) -> Iterator[str]:
     ]
     for rows in ([table.columns], table.rows(changes=changes)):
         for row in rows:
-            yield "  ".join(map(str.ljust, map(_cell, row), widths)).rstrip() + "\n"
+            padded_cells = map(str.ljust, map(_cell, row), widths)
+            yield "  ".join(padded_cells).rstrip() + "\n"
 
 
 def csv_lines(table: FactTable, *, changes: bool) -> Iterator[str]:

@@ -99,7 +99,7 @@ def check_links(
     try:
         baseline_rules(links, nodes)
     except LinksError as error:
-        problem_loc = item_path(raw, error.index, loc)
-        problem_loc = (*problem_loc, "use" if links[error.index].use else "between")
+        item_loc = item_path(raw, error.index, loc)
+        problem_loc = (*item_loc, "use" if links[error.index].use else "between")
         if not context.report.found_at(problem_loc):
             context.report.add(problem_loc, str(error))

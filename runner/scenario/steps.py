@@ -125,13 +125,11 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
             )
         else:
             names = sorted({*context.faults, *STEP_KEYS})
-            context.report.add(
-                (*loc, key),
-                context.plugins.problem(catalogue(), key)
-                or f"'{key}' is not a known fault or step field"
-                + ("; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)),
-                key=True,
-            )
+            message = context.plugins.problem(catalogue(), key)
+            if not message:
+                hint = "; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)
+                message = f"'{key}' is not a known fault or step field{hint}"
+            context.report.add((*loc, key), message, key=True)
     if not fault_keys and not unknown_keys:
         context.report.add(loc, f"a step needs one fault: {', '.join(context.faults)}")
     if fault_keys:
@@ -148,7 +146,9 @@ def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dic
     """Return the step's raw fields with its conditions parsed."""
 
     def parse(value: Any, *path: str) -> That | None:
-        return None if value is None else read_condition(value, (*loc, *path), context) or INVALID_CONDITION
+        if value is None:
+            return None
+        return read_condition(value, (*loc, *path), context) or INVALID_CONDITION
 
     fields = {name: value for name, value in raw.items() if name in STEP_KEYS}
     for key in fields.keys() & {"when", "until"}:

@@ -40,8 +40,8 @@ class PodContainers:
                 del self._processes[pid]
         for member in members:
             # A different start time means that the process is new, even if its pid is known.
-            recorded = self._processes.get(member.pid)  # (start time, container)
-            if recorded is None or recorded[0] != member.started:
+            recorded_start, _ = self._processes.get(member.pid, (None, None))
+            if recorded_start != member.started:
                 self._processes.pop(member.pid, None)
                 if container := self._identify(member.pid):
                     self._processes[member.pid] = member.started, container
@@ -55,7 +55,8 @@ class PodContainers:
 
     def take_unreported(self, pids: Iterable[int]) -> set[PodContainer]:
         """Return the containers of these processes that no earlier call has returned."""
-        containers = {self._processes[pid][1] for pid in pids if pid in self._processes} - self._reported
+        records = (self._processes[pid] for pid in pids if pid in self._processes)
+        containers = {container for _started, container in records} - self._reported
         self._reported |= containers
         return containers
 

@@ -16,17 +16,20 @@ class NewProcesses:
         self._listed: set[str] = set()
         self._listed_at = float("-inf")
         self._last_pids = b"", b""
-        """The latest PID at the two previous calls. A process appears in /proc after it gets its PID."""
+        """The latest PID at the two previous calls."""
 
     def since_last_call(self) -> list[int]:
         """Return the PIDs that have appeared; at first, all of them."""
         last_pid, now = _last_pid(), time.monotonic()
         # Skip the listing of /proc if the kernel has allocated no PID since the two previous calls.
-        is_unchanged = last_pid and self._last_pids == (last_pid, last_pid)
-        self._last_pids = self._last_pids[1], last_pid
+        # One call is not enough, because a process appears in /proc only after it gets its PID.
+        pid_two_calls_ago, pid_one_call_ago = self._last_pids
+        is_unchanged = last_pid and last_pid == pid_one_call_ago == pid_two_calls_ago
+        self._last_pids = pid_one_call_ago, last_pid
         if is_unchanged and now - self._listed_at < _RELIST_S:
             return []
-        previous, self._listed, self._listed_at = self._listed, set(os.listdir("/proc")), now
+        previous = self._listed
+        self._listed, self._listed_at = set(os.listdir("/proc")), now
         return [int(name) for name in self._listed - previous if name.isdecimal()]
 
 

@@ -99,6 +99,7 @@ class SearchSpace:
         (size,) = rng.choices(sizes, [n**4 for n in sizes])
         steps: list[GeneratedStep] = []
         step_count = 1 if first in outages or not usable else size
+        # A tag is part of the step's name, which seeds the choice of its targets.
         for tag in rng.sample(range(1, 10_000), step_count):
             if not steps and first is not None:
                 steps.append(self._opening(first, tag, rng))
@@ -211,6 +212,7 @@ class SearchSpace:
         if self._selects_freely(step):
             is_single = step.role or self._picks_any_node(step)
             return {"of": self.name(step)} | ({} if is_single else {"pick": 1})
+        # The victim of a partition is a node on its smallest side.
         side = _SMALLEST_SIDE.get(str(self.written(step).get("partition")))
         return {"of": f"{self.name(step)}.{side}", "pick": 1} if side else {}
 
@@ -263,17 +265,19 @@ class SearchSpace:
     def timeline(self, schedule: Schedule) -> list[dict[str, Any]]:
         """Convert a schedule to a scenario's ``timeline``."""
         timeline = []
-        for number, steps in enumerate(rounds_of(schedule)):
+        for round_index, steps in enumerate(rounds_of(schedule)):
+            is_later_round = round_index > 0
             first = steps[0]
             for step in steps:
                 # A start is absolute by default. It is relative to a heal that the step follows, or to the
                 # round's first step if that waits for a recovery (in later rounds) or for a leader.
-                start: dict[str, Any] = {"at": f"{step.at_s * step.scale + AGE_S * step.aged:g}s"}
+                warm_up_s = AGE_S if step.aged else 0
+                start: dict[str, Any] = {"at": f"{step.at_s * step.scale + warm_up_s:g}s"}
                 if after_heal := self._after_heal(step, steps):
                     start = {"at": after_heal}
-                elif step is not first and (number or first.role):
+                elif step is not first and (is_later_round or first.role):
                     start = {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
-                elif number:
+                elif is_later_round:
                     start["after_recovery"] = True
                 name = {"name": self.name(step)} if step.tag else {}
                 timeline.append({**start, **self._scaled(self._targeted(step, steps), step.scale), **name})
@@ -285,12 +289,19 @@ class SearchSpace:
             delay_s = round(step.at_s - self._end_s(other), 3)
             # Only a step with just a duration and a fault ends exactly at ``_end_s``.
             is_plain = self.written(other).keys() == {"for", self.kind(other)}
-            if other.tag and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
+            has_name = bool(other.tag)
+            if has_name and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
                 return f"end of {self.name(other)} + {delay_s * step.scale:g}s"
         return ""
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
-        """Return a step with its random ``pick`` narrowed to another step's target, a role or its victims."""
+        """Return a step's fields with its random ``pick`` narrowed by the first of these that applies.
+
+        - ``same_as``: target the victim of the step with this tag.
+        - ``role``: wait for a leader, then target it or a follower.
+        - ``victims``: target the nodes that the step hit in a failed trial.
+        - ``spares``: avoid the targets of the outage with this tag.
+        """
         fields, kind = self.written(step), self.kind(step)
         fault = fields.get(kind)
         if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:

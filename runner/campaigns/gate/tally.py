@@ -45,7 +45,10 @@ class Tally:
 
 
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
-    """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline."""
+    """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline.
+
+    A result ``counts`` if it is conclusive. An ``undisturbed`` trial is a control run without faults.
+    """
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
     held = sum(result.held for result in faulted)
@@ -93,7 +96,8 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
     Inconclusive trials are left out: a fault that had no effect looks like an instant recovery.
     """
     recoveries: dict[str, list[float]] = {}
-    for result in (r for r in results if r.counts and not r.trial.undisturbed):
+    conclusive_with_faults = (result for result in results if result.counts and not result.trial.undisturbed)
+    for result in conclusive_with_faults:
         for name, recovery in result.recoveries.items():
             recoveries.setdefault(name, []).append(math.inf if recovery.seconds is None else recovery.seconds)
     return recoveries

@@ -224,15 +224,15 @@ def _check_tolerance(
     from chaoslib import substitute
     from chaoslib.hypothesis import within_tolerance
 
-    tolerance, configuration_and_secrets = activity.get("tolerance"), (context.configuration, context.secrets)
+    tolerance = activity.get("tolerance")
     if tolerance is None:
         return None, ""
     if isinstance(tolerance, str):
-        tolerance = substitute(tolerance, *configuration_and_secrets)
+        tolerance = substitute(tolerance, context.configuration, context.secrets)
     try:
         if isinstance(tolerance, dict) and tolerance.get("type") == "probe":
             return _check_probe_tolerance(tolerance, output, context), ""
-        met = within_tolerance(tolerance, output, *configuration_and_secrets)
+        met = within_tolerance(tolerance, output, context.configuration, context.secrets)
     except Exception as error:
         reason = format_error(error, context.hide).removeprefix("ActivityFailed: ")
         return None, f"the probe's output could not be checked against the tolerance: {reason}"

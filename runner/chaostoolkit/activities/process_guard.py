@@ -122,7 +122,7 @@ class _Guard:
         """Run the worker, send its response, and clean up its process tree."""
         for signal_number in _SIGNALS:
             signal.signal(signal_number, signal.SIG_IGN)
-        set_parent_death_signal(signal.SIGCONT)
+        set_parent_death_signal(signal.SIGCONT)  # resumes a stopped guard, so that it can clean up
         become_subreaper()
         started_at = time.monotonic()
         worker_pid = self._fork_worker()
@@ -211,9 +211,11 @@ class _Guard:
 
     def _linger(self) -> None:
         """Wait until the server exits or the task has no processes left."""
-        # reap()[1] is whether any child process remains.
-        while reap()[1] and self._liveness_fd not in self._poll(IDLE_S):
-            pass
+        while True:
+            _, has_children = reap()
+            # The liveness pipe becomes readable (EOF) when the server exits.
+            if not has_children or self._liveness_fd in self._poll(IDLE_S):
+                return
 
     def _kill_process_tree(self, worker_pid: int) -> None:
         """Kill the worker's process group and all other descendants; log it if any survive."""

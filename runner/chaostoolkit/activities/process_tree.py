@@ -67,13 +67,14 @@ def kill_and_reap(within_s: float, spare: frozenset[int] = frozenset()) -> bool:
     The scan is repeated, because a process may fork during it.
     """
     deadline = time.monotonic() + within_s
-    # reap()[1] is whether any child process remains.
-    while reap()[1] and descendants(os.getpid(), spare):
+    while True:
+        _, has_children = reap()
+        if not has_children or not descendants(os.getpid(), spare):
+            return True
         kill_descendants(spare)
         if time.monotonic() > deadline:
             return False
         time.sleep(0.005)
-    return True
 
 
 def reap() -> tuple[set[int], bool]:

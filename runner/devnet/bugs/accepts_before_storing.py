@@ -36,6 +36,9 @@ class AcceptsBeforeStoring(Core):
         """Do the periodic peer maintenance, and persist the transactions that have waited ``DELAY_S``."""
         super().tend(now)
         self._last_tick = now.mono
-        # The queue holds (due time, transaction), oldest first.
-        while self._unwritten and self._unwritten[0][0] <= now.mono:
-            super().on_submitted(self._unwritten.popleft()[1])
+        while self._unwritten:
+            due_at, transaction = self._unwritten[0]
+            if due_at > now.mono:
+                break
+            self._unwritten.popleft()
+            super().on_submitted(transaction)

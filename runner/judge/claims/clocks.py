@@ -20,6 +20,8 @@ from runner.records.verdict import Evidence
 TOLERANCE_NS = 5e6
 AGE_S = 0.25
 """The assumed age of a measurement when reported. A drifting offset changes in this time."""
+_BOUNDARY_MARGIN_S = 0.01
+"""Moves a time to just before or just after the state change at a fault's start or end."""
 
 
 def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
@@ -64,30 +66,42 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
             )
         )
     disproved = any(item.agrees is False for item in evidence)
-    healed, healed_at, heal_problem = _restored(index, nodes, end)
-    if nodes and not disproved and not any(_changes(index, node, interval.start, end) for node in nodes):
+    healed, healed_at, heal_problem = _verify_restoration(index, nodes, end)
+    if (
+        nodes
+        and not disproved
+        and not any(_fault_changes_clock(index, node, interval.start, end) for node in nodes)
+    ):
         reason = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
-        return ClaimResult(None, healed, None, healed_at, tuple(evidence), reason, heal_problem)
+        return ClaimResult(
+            effective=None,
+            healed=healed,
+            healed_at=healed_at,
+            evidence=tuple(evidence),
+            why=reason,
+            why_left=heal_problem,
+        )
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(unmeasured) or not nodes),
-        healed,
-        max(confirmed_at.values(), default=None),
-        healed_at,
-        tuple(evidence),
-        f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
-        heal_problem,
+        effective=three_valued(disproved=disproved, unverified=bool(unmeasured) or not nodes),
+        healed=healed,
+        effective_at=max(confirmed_at.values(), default=None),
+        healed_at=healed_at,
+        evidence=tuple(evidence),
+        why=f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
+        why_left=heal_problem,
     )
 
 
-def _changes(index: JournalIndex, node: str, start: float, end: float) -> bool:
+def _fault_changes_clock(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the fault changes a node's modeled clock at any time from ``start`` to ``end``."""
     change = index.model_timeline.near(start)
     if change is None:
         return True  # The fault never started, which is reported separately.
-    states = (index.model_timeline.state(start - 0.01), change.state)
-    before, after = (state.get("clocks", {}).get(node) or {} for state in states)
+    state_before = index.model_timeline.state(start - _BOUNDARY_MARGIN_S)
+    before = state_before.get("clocks", {}).get(node) or {}
+    after = change.state.get("clocks", {}).get(node) or {}
     return ClockCondition.read(after).differs(ClockCondition.read(before), start, end)
 
 
@@ -95,7 +109,7 @@ def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
     return all(
         change.status().get(node) == "down"
-        for change in index.model_timeline.between(start + 0.01, end - 0.01)
+        for change in index.model_timeline.between(start + _BOUNDARY_MARGIN_S, end - _BOUNDARY_MARGIN_S)
     )
 
 
@@ -115,7 +129,7 @@ def _measurements(
         t = float(event["t"])
         # A ``clock`` event is the agent's report of a change. The other events are the runner's measurements.
         # A report at the very end belongs to the heal.
-        latest = end - 0.01 if event["event"] == "clock" else end
+        latest = end - _BOUNDARY_MARGIN_S if event["event"] == "clock" else end
         if not start <= t <= latest:
             continue
         if event["event"] == "clock":
@@ -157,7 +171,9 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
     return offsets, rate * AGE_S * 1e9
 
 
-def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool | None, float | None, str]:
+def _verify_restoration(
+    index: JournalIndex, nodes: list[str], end: float
+) -> tuple[bool | None, float | None, str]:
     """Check that the clocks are correct again, or match the faults that remain active.
 
     Return (result, time of restoration, problem).
@@ -167,7 +183,12 @@ def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool |
     for event in index.clocks:
         t, node = float(event["t"]), event.get("node")
         # Use the agents' reports from the end of the fault on, until a node's clock is restored.
-        if event["event"] != "clock" or node not in nodes or t < end - 0.01 or node in restored_at:
+        if (
+            event["event"] != "clock"
+            or node not in nodes
+            or t < end - _BOUNDARY_MARGIN_S
+            or node in restored_at
+        ):
             continue
         # If another clock fault is still active, the offsets must match that one.
         if index.model_timeline.state(t).get("clocks", {}).get(node):
@@ -246,6 +267,7 @@ class ClockMeasurement(Measurement):
         """Schedule measurements near the start and the end of the phase.
 
         The first is needed because nodes started in the phase do not report their clock offset.
+        ``look`` schedules a job that runs even if the next phase has just started.
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
         restored = self._skewed - skewed

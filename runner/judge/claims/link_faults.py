@@ -72,7 +72,8 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
         if check.event.get("trial") == occurrence.name
     ]
     pairs_by_check = [
-        (check, list(_cases(index, occurrence, check, interval, end))) for check in checks_during_fault
+        (check, list(_affected_pairs(index, occurrence, check, interval, end)))
+        for check in checks_during_fault
     ]
     results = [
         result
@@ -133,7 +134,7 @@ def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
     return any(index.model_timeline.is_cut(check.since, *pair) for pair, _ in check.stats_by_pair())
 
 
-def _cases(
+def _affected_pairs(
     index: JournalIndex, occurrence: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
     """Yield the measured node pairs whose link conditions the fault occurrence changes.
@@ -147,22 +148,15 @@ def _cases(
     for pair, stats in check.stats_by_pair():
         expected = _constant_condition(index, check, pair)
         if expected is not None:
-            alternative = _without(index, check, pair, interval.start)
-            cases.append(
-                MeasuredPair(
-                    pair,
-                    stats,
-                    expected,
-                    alternative,
-                    *_baseline(index, occurrence, pair, interval.start, end),
-                )
-            )
+            alternative = _condition_without_fault(index, check, pair, interval.start)
+            baseline_stats, baseline_condition = _baseline(index, occurrence, pair, interval.start, end)
+            cases.append(MeasuredPair(pair, stats, expected, alternative, baseline_stats, baseline_condition))
     faulted_nodes = interval.units
     faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
     yield from (case for case in faulted_cases or cases if case.parameters)
 
 
-def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
+def _condition_without_fault(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
     """Return a node pair's link condition without this fault: as journaled, else as before the fault."""
     journaled = (check.event.get("without") or {}).get(" ".join(pair))
     if journaled is not None:
@@ -231,11 +225,12 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
     return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
 
 
-def _summarize_pairs(part: str, matches: list[Match], cases: list[MeasuredPair]) -> Match:
+def _summarize_pairs(parameter: str, matches: list[Match], cases: list[MeasuredPair]) -> Match:
     """Summarize several pairs as the first pair's result and a count of the others."""
+    first_match = matches[0]
+    source, target = cases[0].pair
     return Match(
-        matches[0].agrees,
-        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {matches[0].seen}; similar on {len(cases) - 1} more links",
+        first_match.agrees, f"{source}→{target}: {first_match.seen}; similar on {len(cases) - 1} more links"
     )
 
 
@@ -257,6 +252,7 @@ def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
     """Return (result, reason): False on any mismatch, True if every parameter was confirmed."""
     if any(result.agrees is False for result in results):
         return False, ""
+    # ``part`` is the link parameter. One agreeing result confirms it, even if others are inconclusive.
     confirmed = {result.part for result in results if result.agrees}
     unconfirmed = next((result for result in results if result.part not in confirmed), None)
     if unconfirmed is not None:
@@ -315,14 +311,14 @@ class LinkMeasurement(Measurement):
         super().__init__(schedule)
         self._conditions: dict[str, dict[Pair, LinkCondition]] = {}
         """Conditions by pair, for each occurrence that is active or awaits its heal check."""
-        self._measured_as: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
+        self._last_measured_states: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:
             self._conditions.pop(occurrence, None)
-            self._measured_as.pop(occurrence, None)
+            self._last_measured_states.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Measure the links that these fault occurrences will change, as a baseline."""
@@ -333,16 +329,17 @@ class LinkMeasurement(Measurement):
                 affected = self._pairs(occurrence, model, t)
                 pairs |= {pair: model.link(*pair) for pair in affected if pair not in pairs}
         if pairs:
-            self._measure("", dict(list(pairs.items())[:MAX_BASELINE_PAIRS]), room_s, {})
+            baseline_conditions = dict(list(pairs.items())[:MAX_BASELINE_PAIRS])
+            self._measure(occurrence="", conditions=baseline_conditions, available_s=room_s, without={})
 
     def begun(self, phase: Phase) -> None:
-        """Schedule measurements of the links that changed since they were last measured."""
+        """At the start of a phase, schedule measurements of the links that changed since their last one."""
         for occurrence in phase.plan.occurrences:
             if "shaped" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):
                 self._schedule_during(occurrence, phase)
-            elif self._conditions.get(occurrence.name):
+            elif self._conditions.get(occurrence.name):  # the fault is inactive and awaits its heal check
                 # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
                 conditions_after_heal = {
                     pair: _with_rate(phase.change.model.link(*pair), during_fault.rate_bit_s)
@@ -374,18 +371,18 @@ class LinkMeasurement(Measurement):
         # Measure a second time only if the fault ends with this phase.
         second_at_s = None
         if until is not None and not active_units(occurrence.spans, until):
-            second_at_s = self._last_time(expected, until, available_s)
+            second_at_s = self._second_measurement_time(expected, until, available_s)
         link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
         per_measurement_s = available_s if second_at_s is None else available_s / 2
         measure = partial(
             self._measure_phase, occurrence.name, link_states, per_measurement_s, conditions_without_fault
         )
-        if pairs and self._measured_as.get(occurrence.name) != link_states:
+        if pairs and self._last_measured_states.get(occurrence.name) != link_states:
             self._run.at(phase.now_s + SETTLE_S, measure)
         if pairs and second_at_s is not None:
             self._run.at(second_at_s, measure)
 
-    def _last_time(
+    def _second_measurement_time(
         self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
     ) -> float | None:
         """Return the time for a second measurement, which detects early removal of the fault.
@@ -405,12 +402,13 @@ class LinkMeasurement(Measurement):
         fits = sum(len(request.pairs) for request in half_time_requests) == len(expected) and all(
             request.over_s >= MIN_DURATION_S for request in half_time_requests
         )
-        if not fits or (
-            is_probabilistic
-            and [request.count for request in half_time_requests]
-            != [request.count for request in full_time_requests]
-        ):
+        if not fits:
             return None
+        if is_probabilistic:
+            half_time_packet_counts = [request.count for request in half_time_requests]
+            full_time_packet_counts = [request.count for request in full_time_requests]
+            if half_time_packet_counts != full_time_packet_counts:
+                return None
         return until - BEFORE_END_S - sum(request.lasts_s for request in half_time_requests)
 
     def _measure_phase(
@@ -421,18 +419,18 @@ class LinkMeasurement(Measurement):
         without: Mapping[Pair, LinkCondition],
     ) -> None:
         """Measure an active fault's links. If not all pairs fit, the next phase measures them again."""
-        self._measured_as[occurrence] = link_states
-        if not self._measure(
-            occurrence, {pair: expected for pair, (expected, _) in link_states.items()}, available_s, without
-        ):
-            del self._measured_as[occurrence]
+        self._last_measured_states[occurrence] = link_states
+        conditions = {pair: expected for pair, (expected, _is_cut) in link_states.items()}
+        all_pairs_fit = self._measure(occurrence, conditions, available_s, without)
+        if not all_pairs_fit:
+            del self._last_measured_states[occurrence]
 
     def _measure_after(
         self, occurrence: str, after: Mapping[Pair, LinkCondition], available_s: float
     ) -> None:
         """Measure the links after the heal. If not all pairs fit, the next phase measures them again."""
-        self._measured_as.pop(occurrence, None)
-        if self._measure(occurrence, after, available_s, {}):
+        self._last_measured_states.pop(occurrence, None)
+        if self._measure(occurrence, after, available_s, without={}):
             self._conditions.pop(occurrence, None)
 
     def _same_host(self, a: str, b: str) -> bool:
@@ -455,8 +453,8 @@ class LinkMeasurement(Measurement):
             self._run.ask(
                 "measure",
                 partial(self._journal_result, occurrence, request, without),
-                otherwise=lambda: self._measured_as.update({occurrence: {}}),
-                eye=True,
+                otherwise=lambda: self._last_measured_states.update({occurrence: {}}),
+                eye=True,  # send it to the agent's monitor process
                 within_s=request.within_s,
                 pairs=[list(pair) for pair in request.pairs],
                 count=request.count,
@@ -479,7 +477,10 @@ class LinkMeasurement(Measurement):
         without: Mapping[Pair, LinkCondition],
         response: Mapping[str, Any],
     ) -> None:
-        """Journal the packet statistics of one link measurement."""
+        """Journal the packet statistics of one link measurement, with its times converted to the run clock.
+
+        ``occurrence`` is empty for a baseline. ``without`` has the link conditions without that fault.
+        """
         emit(
             self._run.write,
             LinksCheckEvent,

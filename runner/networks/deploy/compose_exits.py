@@ -62,19 +62,17 @@ class ExitRecorder:
         container_ledger: ledger.ContainerLedger,
         output: Callable[[str, int], str],
     ) -> None:
-        self._services, self._nodes, self._ledger, self._output = (
-            model["services"],
-            nodes,
-            container_ledger,
-            output,
-        )
+        self._services = model["services"]
+        self._nodes = nodes
+        self._ledger = container_ledger
+        self._output = output
         self._changed = threading.Condition()
         self._handled_events: set[tuple[str, str, int]] = set()
         self._exit_counts: Counter[str] = Counter()
         self._stopped: set[str] = set()
         """The containers whose last event is an exit."""
         self._retired: set[str] = set()
-        self._causes: dict[str, str] = {}
+        self._last_output: dict[str, str] = {}
         self._node_exits: list[tuple[str, int]] = []
         self._killed: list[_Exit] = []
         """Exits by SIGKILL in a node's PID namespace. The kernel sends it when the node exits."""
@@ -193,12 +191,12 @@ class ExitRecorder:
         self._stopped.add(container_exit.container)
         if container_exit.name in self._nodes:
             self._node_exits.append((service_of(container_exit.labels), container_exit.at_ns))
-        elif container_exit.code == _SIGKILL and self._pid_owner(container_exit):
+        elif container_exit.code == _SIGKILL and self._pid_namespace_owner(container_exit):
             self._killed.append(container_exit)
         else:
             self._report(container_exit)
 
-    def _pid_owner(self, container_exit: _Exit) -> str:
+    def _pid_namespace_owner(self, container_exit: _Exit) -> str:
         """Return the service whose PID namespace the exited container shared, or an empty string."""
         service = self._services.get(service_of(container_exit.labels), {})
         _, _, owner = service.get("pid", "").partition("service:")  # the setting is ``pid: service:NAME``
@@ -206,7 +204,7 @@ class ExitRecorder:
 
     def _died_with_node(self, container_exit: _Exit) -> bool:
         """Return whether the node that owns the container's PID namespace exited at about the same time."""
-        owner = self._pid_owner(container_exit)
+        owner = self._pid_namespace_owner(container_exit)
         return any(
             service == owner and abs(node_exit_ns - container_exit.at_ns) < _TOGETHER_NS
             for service, node_exit_ns in self._node_exits
@@ -221,14 +219,17 @@ class ExitRecorder:
             self._ledger.succeeded(entry)
             return
         # The output is fetched only once, so that a crash loop costs no further requests.
-        if container_exit.container not in self._causes:
-            self._causes[container_exit.container] = self._output(
+        if container_exit.container not in self._last_output:
+            self._last_output[container_exit.container] = self._output(
                 container_exit.container, container_exit.at_ns
             )
         # Docker runs a failed task again if it has a restart policy.
         may_retry = entry.kind == "one_shot" and policy != "no"
         self._ledger.failed(
-            entry, code=container_exit.code, text=self._causes[container_exit.container], may_retry=may_retry
+            entry,
+            code=container_exit.code,
+            text=self._last_output[container_exit.container],
+            may_retry=may_retry,
         )
 
     def _ledger_entry(self, labels: Mapping[str, str], container: str) -> ledger.Container:
@@ -277,7 +278,7 @@ class ProjectEvents:
         with self._lock:
             self._ended.set()
             if self._client is not None and self._client.stdin is not None:
-                self._client.stdin.close()
+                self._client.stdin.close()  # the ``_UNTIL_EOF`` wrapper then kills the client
         self._thread.join()
 
     def _run(self) -> None:

@@ -77,7 +77,7 @@ class ContainerWatcher:
 
     def end(self) -> None:
         """Stop watching and join the thread."""
-        os.close(self._stop_write_fd)
+        os.close(self._stop_write_fd)  # the EOF wakes the thread
         self._thread.join()
         os.close(self._stop_read_fd)
 

@@ -53,7 +53,7 @@ class NodeLimits:
         self.wanted: Mapping[str, Any] = {}
         self._groups: dict[str, Cgroup] = {}
         """The cgroups by their hierarchy's mount point."""
-        self._leaving: list[Cgroup] = []
+        self._awaiting_removal: list[Cgroup] = []
         self._owner = owner
         self._hierarchies = trees
         self._undo = undo
@@ -68,11 +68,12 @@ class NodeLimits:
         self._misplaced_pids: list[int] = []
         self._device: str | None = None
         self._write_through_record = 0
+        """The undo record of the data folder's ``sync`` remount; 0 if not remounted, -1 if unrecorded."""
 
     @property
     def leaving(self) -> bool:
         """Whether any cgroup is waiting to be removed."""
-        return bool(self._leaving)
+        return bool(self._awaiting_removal)
 
     def group(self, controller: str) -> Cgroup | None:
         """Return the node's cgroup in the controller's hierarchy, or None."""
@@ -124,7 +125,7 @@ class NodeLimits:
             if (hierarchy := with_controller(self._hierarchies, controller))
         }
         for mount in [joined for joined in self._groups if joined not in needed_mounts]:
-            self._leaving.append(self._groups.pop(mount))
+            self._awaiting_removal.append(self._groups.pop(mount))
         return problems
 
     def settle(self) -> list[str]:
@@ -141,10 +142,10 @@ class NodeLimits:
                 self._write_memory_limit(int(self.wanted["memory"]))
             except CgroupError as problem:
                 problems.append(f"{self.name}: {problem}")
-        for group in list(self._leaving):
+        for group in list(self._awaiting_removal):
             error = group.leave()
             if error is None:
-                self._leaving.remove(group)
+                self._awaiting_removal.remove(group)
                 self._undo.done(self._undo_records.pop(group.tree.mount, 0))
             else:
                 problems.append(f"{self.name}: {error}")
@@ -171,9 +172,9 @@ class NodeLimits:
         """Move the node's processes into its cgroup in this hierarchy, reusing one that awaits removal."""
         if hierarchy.mount in self._groups:
             return
-        previous = next((cgroup for cgroup in self._leaving if cgroup.tree == hierarchy), None)
+        previous = next((cgroup for cgroup in self._awaiting_removal if cgroup.tree == hierarchy), None)
         if previous:
-            self._leaving.remove(previous)
+            self._awaiting_removal.remove(previous)
         self._groups[hierarchy.mount] = previous or self._create_cgroup(hierarchy, pids())
         self._enter(self._groups[hierarchy.mount], pids)
 
@@ -181,6 +182,7 @@ class NodeLimits:
         """Create the node's cgroup in a hierarchy, with an undo record, and move these processes into it."""
 
         def replace_undo_record(record: Mapping[str, Any]) -> None:
+            """Write the new record before retiring the old one, so that the cgroup always has one."""
             previous_record = self._undo_records.get(hierarchy.mount, 0)
             try:
                 self._undo_records[hierarchy.mount] = self._undo.record_undo(
@@ -260,11 +262,11 @@ class NodeLimits:
         # Never exceed the limit of a cgroup that the processes came from.
         original_limits = [_memory_limit(folder) for folder in group.original_cgroups()]
         size = min([size, *(limit for limit in original_limits if limit is not None)])
-        # Forget processes that have exited. Each key is (pid, start time).
+        # Forget processes that have exited.
         self._memory_at_join = {
-            process: used_bytes
-            for process, used_bytes in self._memory_at_join.items()
-            if start_ticks(process[0]) == process[1]
+            (pid, started): used_bytes
+            for (pid, started), used_bytes in self._memory_at_join.items()
+            if start_ticks(pid) == started
         }
         remaining_bytes = max(_MIN_MEMORY, size - sum(self._memory_at_join.values()))
         remaining_limit = str(remaining_bytes // _PAGE * _PAGE)  # rounded down to whole pages

@@ -32,12 +32,13 @@ def _attribute_pattern(length: int, kind: int) -> bytes:
 
 def _element_pattern(key_length: int) -> re.Pattern[bytes]:
     """Match a dumped element's key and packet count. A generic attribute parser is several times slower."""
-    # A counter has a byte count (attribute 1) and a packet count (2), each after optional padding (3).
-    padding = b"(?:%s)?" % _attribute_pattern(0, 3)
-    counter = padding + _attribute_pattern(8, 1) + b".{8}" + padding + _attribute_pattern(8, 2) + b"(.{8})"
-    return re.compile(
-        _attribute_pattern(key_length, 1) + b"(.{%d}).{8,16}?counter\0.{4}" % key_length + counter, re.DOTALL
-    )
+    key = _attribute_pattern(key_length, kind=1) + b"(.{%d})" % key_length
+    # The wildcards skip the attribute headers around the expression's name.
+    expression_name = b".{8,16}?counter\0.{4}"
+    optional_padding = b"(?:%s)?" % _attribute_pattern(0, kind=3)
+    byte_count = optional_padding + _attribute_pattern(8, kind=1) + b".{8}"
+    packet_count = optional_padding + _attribute_pattern(8, kind=2) + b"(.{8})"
+    return re.compile(key + expression_name + byte_count + packet_count, re.DOTALL)
 
 
 _ELEMENT_PATTERNS = {
@@ -86,7 +87,8 @@ class UdpCounters:
         if version not in self._versions:
             self._nft.commit(self._commands(version))
             self._versions.add(version)
-        dump = b"".join(self._nft.dump_set(self._name, "flows", family=_VERSIONS[version][0]))
+        family, _, _, _ = _VERSIONS[version]
+        dump = b"".join(self._nft.dump_set(self._name, "flows", family=family))
         flows: list[tuple[bytes, bytes]] = _ELEMENT_PATTERNS[version].findall(dump)
         if len(flows) >= MAX_FLOWS:
             raise OSError(errno.ENOSPC, f"there are more than {MAX_FLOWS} flows")
@@ -107,7 +109,10 @@ class UdpCounters:
             address_type << 12 | address_type << 6 | nft.TYPE_MARK,
             2 * address_size + 4,
         )
+        set_id = 1
+        # The key is assembled in consecutive registers of four bytes each.
         register = nft.REG32_00
+        ports_register = register + 2 * address_size // 4
         # The kernel has a fast path for loads of up to four bytes.
         load_addresses = (
             nft.load_network(source_offset + start, address_size, register + start // 4)
@@ -120,13 +125,13 @@ class UdpCounters:
         )
         count_flow = (
             *load_addresses,
-            nft.load_transport(0, 4, register + address_size // 2),
-            nft.count_in_set("flows", 1, register, _EXPIRY_MS),
+            nft.load_transport(0, 4, ports_register),
+            nft.count_in_set("flows", set_id, register, _EXPIRY_MS),
         )
         flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
         return [
             nft.table(self._name, family=family, owned=True),
-            nft.new_set(self._name, "flows", 1, key_type, flags=flags, family=family),
+            nft.new_set(self._name, "flows", set_id, key_type, flags=flags, family=family),
             nft.chain(self._name, "count", self._hook, _PRIORITY, family=family),
             *(
                 nft.rule(self._name, "count", *selector, *count_flow, family=family)

@@ -14,6 +14,7 @@ import select
 import socket
 import struct
 from collections.abc import Callable, Iterable
+from functools import partial
 from time import monotonic
 from typing import Any
 
@@ -25,7 +26,7 @@ PORT = 53
 _HEADER = struct.Struct(">HHHHHH")
 _FLAG_RECURSION = 0x0100
 _FLAG_RESPONSE = 0x8000
-_A_IN = b"\0\1\0\1"
+_TYPE_A_CLASS_IN = b"\0\1\0\1"
 _TRIES = 3
 _MAX_HOSTS = 64
 _CODES = {
@@ -70,7 +71,7 @@ def resolve(
     queries: list[_DnsQuery] = []
     try:
         for host, name in encoded.items():
-            queries.append(_DnsQuery(loop, nodes, node, address, name, lambda o, h=host: record(h, o)))  # type: ignore[misc]
+            queries.append(_DnsQuery(loop, nodes, node, address, name, partial(record, host)))
     except BaseException:
         for query in queries:
             query.close()
@@ -128,14 +129,15 @@ class _DnsQuery:
         loop: MonitorLoop,
         nodes: WatchedNodes,
         node: WatchedNode,
-        to: tuple[str, int],
-        name: bytes,
+        server: tuple[str, int],
+        encoded_name: bytes,
         done: Callable[[Outcome], None],
     ) -> None:
-        self._loop, self._server, self._done = loop, to, done
-        family = socket.AF_INET6 if ":" in to[0] else socket.AF_INET
+        self._loop, self._server, self._done = loop, server, done
+        server_ip, _port = server
+        family = socket.AF_INET6 if ":" in server_ip else socket.AF_INET
         self._query_id = int.from_bytes(os.urandom(2), "big")
-        self._question = name + _A_IN
+        self._question = encoded_name + _TYPE_A_CLASS_IN
         self._timers: list[MonitorTimer] = []
         self._failure = "timeout"
         try:
@@ -190,7 +192,7 @@ class _DnsQuery:
         """Cancel the retries and close the socket."""
         for timer in self._timers:
             timer.cancel()
-        if self._timers:
+        if self._timers:  # the event loop watches the socket only once ``begin`` has run
             self._loop.forget(self._sock.fileno())
         self._sock.close()
 

@@ -32,6 +32,7 @@ _SYMBOLS_BY_BITS = {
 
 def _huffman_codes() -> Iterator[tuple[int, str]]:
     """Yield each symbol's code, with a leading 1 bit that marks its length."""
+    # The code is canonical: codes of one length are consecutive, and each longer length appends a 0 bit.
     code = 0
     for bits in range(1, max(_SYMBOLS_BY_BITS) + 1):
         code <<= 1
@@ -48,7 +49,7 @@ def _decode_huffman(data: bytes) -> str:
     text, code = [], 1  # the leading 1 bit marks the code's length
     for byte in data:
         for shift in range(7, -1, -1):
-            code = code << 1 | byte >> shift & 1
+            code = (code << 1) | ((byte >> shift) & 1)
             if code in _HUFFMAN:
                 text.append(_HUFFMAN[code])
                 code = 1
@@ -92,11 +93,14 @@ class HeaderDecoder:
                 elif first_byte & 0xE0 == 0x20:  # a new table size
                     _decode_integer(first_byte, 0x1F, data)
                 else:  # a literal value, and a name that is literal if its index is 0
-                    index = _decode_integer(first_byte, 0x3F if first_byte & 0x40 else 0x0F, data)
-                    headers.append(
-                        (self._table_entry(index)[0] if index else _decode_string(data), _decode_string(data))
-                    )
-                    if first_byte & 0x40:  # add it to the table
+                    adds_to_table = first_byte & 0x40
+                    index = _decode_integer(first_byte, 0x3F if adds_to_table else 0x0F, data)
+                    if index:
+                        name, _ = self._table_entry(index)
+                    else:
+                        name = _decode_string(data)
+                    headers.append((name, _decode_string(data)))
+                    if adds_to_table:
                         self._table.appendleft(headers[-1])
         except (StopIteration, IndexError):
             raise MalformedResponse("its HTTP/2 headers are malformed") from None
