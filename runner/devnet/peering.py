@@ -74,7 +74,7 @@ class Peering:
     # -- peer selection --
 
     @cached_property
-    def _distances(self) -> dict[int, int]:
+    def _rank_by_distance(self) -> dict[int, int]:
         """Map each distance on the ring of nodes to its rank as a choice of peer; lower is better.
 
         With N nodes, the distances 1, N^(1/4), N^(1/2) and N^(3/4) come first, which gives a low-diameter
@@ -94,7 +94,7 @@ class Peering:
         count, peer_index = len(names), names.index(name)
         index_gap = abs(peer_index - self.config.number)
         ring_distance = min(index_gap, count - index_gap)
-        distance_rank = self._distances.get(ring_distance, count)
+        distance_rank = self._rank_by_distance.get(ring_distance, count)
         return (distance_rank, peer_index)
 
     @cached_property
@@ -137,7 +137,7 @@ class Peering:
         self.addresses.update(fresh)
         self.learned_peers += fresh
         if store:
-            self.out.append(Store(["p", fresh]))
+            self.out.append(Store(["p", fresh]))  # "p" tags a stored record of peer addresses
 
     # -- connection life cycle --
 

@@ -76,24 +76,24 @@ class Spawner:
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock
-        self._names: dict[int, str] = {}
-        self._lines = b""
+        self._names_by_pid: dict[int, str] = {}
+        self._request_buffer = b""
         self._fds: list[int] = []
-        self._wake, self._waker = socket.socketpair()
-        self._wake.setblocking(False)
-        self._waker.setblocking(False)
+        self._wakeup_reader, self._wakeup_writer = socket.socketpair()
+        self._wakeup_reader.setblocking(False)
+        self._wakeup_writer.setblocking(False)
 
     def serve(self) -> None:
         """Fork nodes on request and report their exits, until EOF."""
         # SIGCHLD wakes the poll through a socket pair. That needs a handler, even one that does nothing.
-        signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
+        signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         watch = select.poll()
         watch.register(self._sock, select.POLLIN)
-        watch.register(self._wake, select.POLLIN)
+        watch.register(self._wakeup_reader, select.POLLIN)
         while True:
             for fd, _ in watch.poll():
-                if fd == self._wake.fileno():
+                if fd == self._wakeup_reader.fileno():
                     self._drain()
                 elif not self._read_requests():
                     return
@@ -102,7 +102,7 @@ class Spawner:
     def _drain(self) -> None:
         """Empty the socket through which SIGCHLD wakes the poll loop."""
         with contextlib.suppress(BlockingIOError):
-            while self._wake.recv(4096):
+            while self._wakeup_reader.recv(4096):
                 pass
 
     def _read_requests(self) -> bool:
@@ -120,12 +120,12 @@ class Spawner:
                 fds = array.array("i")
                 fds.frombytes(body[: len(body) - len(body) % fds.itemsize])
                 self._fds += fds
-        self._lines += data
-        while b"\n" in self._lines:
-            line, _, self._lines = self._lines.partition(b"\n")
+        self._request_buffer += data
+        while b"\n" in self._request_buffer:
+            line, _, self._request_buffer = self._request_buffer.partition(b"\n")
             if line.strip():
                 self._handle_request(line)
-        return bool(data) and len(self._lines) < MAX_LINE
+        return bool(data) and len(self._request_buffer) < MAX_LINE
 
     def _handle_request(self, line: bytes) -> None:
         """Fork the node that a request line describes, and respond with its PID or an error."""
@@ -164,24 +164,24 @@ class Spawner:
         if pid == 0:
             signal.set_wakeup_fd(-1)
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-            for end in (self._wake, self._waker, self._sock):
+            for end in (self._wakeup_reader, self._wakeup_writer, self._sock):
                 end.close()
             for fd in self._fds:
                 os.close(fd)
             run_child(request, namespace, gate)
-        self._names[pid] = str(request["name"])
+        self._names_by_pid[pid] = str(request["name"])
         return pid
 
     def _reap(self) -> None:
         """Collect the nodes that have exited, and report each exit code."""
-        while self._names:
+        while self._names_by_pid:
             try:
                 pid, status = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 return
             if not pid:
                 return
-            name = self._names.pop(pid, None)
+            name = self._names_by_pid.pop(pid, None)
             self._respond({"name": name, "pid": pid, "exit": os.waitstatus_to_exitcode(status)})
 
     def _respond(self, answer: dict[str, Any]) -> None:
@@ -197,6 +197,7 @@ def main() -> int:
         print(f"SEATRIAL_SPAWNER_FD must name a unix stream socket: {error}", file=sys.stderr)
         return 2
     sock.set_inheritable(False)
+    # Exempt existing objects from collection, so that forked nodes keep sharing their memory pages.
     gc.collect()
     gc.freeze()
     Spawner(sock).serve()

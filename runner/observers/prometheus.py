@@ -36,17 +36,18 @@ class InvalidSelector(ValueError):
 
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
-    # In ``absent(SELECTOR)``, only the inner selector is parsed. Its groups are the metric name, the text in
-    # braces, and the label after a dot.
     absent = _ABSENT.fullmatch(text)
-    match = _SERIES.fullmatch((absent[1] if absent else text).strip())
-    series = None if match is None else _parse_series(match[1], match[2])
-    if match is None or series is None or (absent and match[3]):
-        raise InvalidSelector(
-            f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
-            'a quoted name as {"name"}; or absent(name{label="value"})'
-        )
-    return *series, match[3]
+    inner_selector = absent[1] if absent else text
+    if match := _SERIES.fullmatch(inner_selector.strip()):
+        name, braces, label_to_read = match.groups()
+        series = _parse_series(name, braces)
+        # An absent series has no label to read.
+        if series is not None and not (absent and label_to_read):
+            return *series, label_to_read
+    raise InvalidSelector(
+        f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
+        'a quoted name as {"name"}; or absent(name{label="value"})'
+    )
 
 
 def _unquoted(text: str) -> str:
@@ -144,9 +145,9 @@ class _Scrape:
                 candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
             ]
             near_misses = (
-                candidate
-                for candidate in series
-                if candidate not in selected and labels_resemble(chosen, candidate[0])
+                (labels, sample)
+                for labels, sample in series
+                if (labels, sample) not in selected and labels_resemble(chosen, labels)
             )
             return next((name + _format_labels([candidate]) for candidate in near_misses), "")
         # The metric has no series. Unless a ``# TYPE`` line declares it, look for a similar name.

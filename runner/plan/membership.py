@@ -44,7 +44,8 @@ def stake_changes(plan: Plan) -> list[tuple[float, float, PlannedOccurrence]]:
                 predicted.append(
                     (round(occurrence.start_s + undo.after_s, 6), undo.request.new_stake, occurrence)
                 )
-    return sorted((change for change in predicted if change[1] is not None), key=itemgetter(0))
+    changes = ((at_s, stake, cause) for at_s, stake, cause in predicted if stake is not None)
+    return sorted(changes, key=itemgetter(0))
 
 
 def participants_at(plan: Plan, at_s: float) -> Participants:
@@ -52,9 +53,9 @@ def participants_at(plan: Plan, at_s: float) -> Participants:
     if not any(step.kind == "request" for step in plan.scenario.timeline):
         return plan.participants
     participant_of = plan.participants.key
-    due = (change for change in stake_changes(plan) if change[0] <= at_s)
+    due = ((stake, occurrence) for change_s, stake, occurrence in stake_changes(plan) if change_s <= at_s)
     return plan.participants.with_stakes(
-        {participant_of(node): stake for _, stake, occurrence in due for node in occurrence.chosen.targets}
+        {participant_of(node): stake for stake, occurrence in due for node in occurrence.chosen.targets}
     )
 
 
@@ -86,9 +87,12 @@ def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[Planned
     # the span never ends.
     intervals_by_unit: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
     for occurrence in occurrences:
-        for span in occurrence.spans if occurrence.kind in outlasting_kinds else ():
+        if occurrence.kind not in outlasting_kinds:
+            continue
+        for span in occurrence.spans:
             end = -1.0 if span.end_s is None else span.end_s
-            for unit in occurrence.fault.units(occurrence.chosen) if span.units is None else span.units:
+            units = occurrence.fault.units(occurrence.chosen) if span.units is None else span.units
+            for unit in units:
                 intervals_by_unit.setdefault((occurrence.kind, unit), []).append(
                     (span.start_s, end, occurrence)
                 )
@@ -126,7 +130,8 @@ def _split_spans(
         for unit in units:
             active_since: float | None = span.start_s
             intervals = intervals_by_unit[occurrence.kind, unit]
-            for start, end, other in intervals[bisect_right(intervals, span.start_s, key=itemgetter(0)) :]:
+            first_later = bisect_right(intervals, span.start_s, key=itemgetter(0))
+            for start, end, other in intervals[first_later:]:
                 if active_since is None:
                     break
                 # Only faults that start after this step has ended, and after the effect last resumed, take

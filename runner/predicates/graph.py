@@ -206,15 +206,19 @@ class Connected(GraphPredicate, name="connected"):
             outcomes |= relations.without_majority(
                 outcomes, disconnected, f"is in a component of only {len(main_component)}"
             )
+        mismatch = ""
+        if disconnected:
+            mismatch = (
+                f"{names(disconnected)} {verb} not connect to the other {len(main_component)}: "
+                f"{sizes(compared_components)}"
+            )
+        required_count = parse_share(self.share).least(len(compared_nodes))
         evidence = Evidence(
             summary="connected" if disconnected else "all are connected",
-            mismatch=f"{names(disconnected)} {verb} not connect to the other {len(main_component)}: "
-            f"{sizes(compared_components)}"
-            if disconnected
-            else "",
+            mismatch=mismatch,
             nodes=outcomes,
             share=self.share,
-            distance=float(max(0, parse_share(self.share).least(len(compared_nodes)) - len(main_component))),
+            distance=float(max(0, required_count - len(main_component))),
             unit="nodes",
         )
         return relations.about_targets(evidence, targets)
@@ -296,6 +300,8 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         if view.now.reach is None:
             return None
         observed, modeled = (graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model))
+        _, modeled_cuts = model
+        _, observed_cuts = view.now.reach
         # Nodes in the same block of both the model and the observation are compared once.
         nodes_by_blocks: dict[tuple[int, int], list[str]] = {}
         for node in targets:
@@ -305,9 +311,9 @@ class MatchesModel(GraphPredicate, name="matches_model"):
             for (sink_modeled, sink_observed), sinks in nodes_by_blocks.items():
                 if sources is sinks and len(sources) == 1:
                     continue
-                expect_cut = (source_modeled, sink_modeled) in model[1]
+                expect_cut = (source_modeled, sink_modeled) in modeled_cuts
                 observed_blocks = source_observed, sink_observed
-                is_cut = -1 in observed_blocks or observed_blocks in view.now.reach[1]  # -1: in no block
+                is_cut = -1 in observed_blocks or observed_blocks in observed_cuts  # -1: in no block
                 if expect_cut != is_cut:
                     text = "reaches {} despite the partition" if expect_cut else "does not reach {}"
                     for node in sources:
@@ -363,6 +369,7 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
             if node not in degrees_before:
                 nodes[node] = (Observed.GAP, "had no known peer before the fault")
                 continue
+            # ``to`` is the fraction to regain. The epsilon keeps a float error from rounding up.
             required = max(1, math.ceil(self.to * degrees_before[node] - 1e-9))
             degree = len(neighbors[node])
             shortfall = max(shortfall, required - degree)

@@ -51,19 +51,12 @@ def frame(
     ]
     status_lines += _pending_expectations(scene, width, paint)
     max_lines = max(height - len(status_lines) - 1, 0)
-    event_lines = (
-        [
-            paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line))
-            for line in list(recent_lines)[-max_lines:]
-        ]
-        if max_lines
-        else []
-    )
-    return [
-        *status_lines[:height],
-        *([""] if event_lines and len(status_lines) < height else []),
-        *event_lines,
+    shown_events = list(recent_lines)[-max_lines:] if max_lines else []
+    event_lines = [
+        paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line)) for line in shown_events
     ]
+    separator = [""] if event_lines and len(status_lines) < height else []
+    return [*status_lines[:height], *separator, *event_lines]
 
 
 def _tone(line: ProgressLine) -> tuple[str, ...]:
@@ -195,7 +188,7 @@ class LiveView:
 
     def __init__(self, stream: TextIO, *, color: bool = True) -> None:
         self._stream, self._color = stream, color
-        self._narrator = ProgressReporter()
+        self._progress_reporter = ProgressReporter()
         self._recent_lines: deque[ProgressLine] = deque(maxlen=MAX_LINES)
         self._lock = threading.Lock()
         self._fed_at = time.monotonic()
@@ -230,7 +223,7 @@ class LiveView:
     def feed(self, event: Event) -> None:
         """Process one event; it appears at the next refresh."""
         with self._lock:
-            self._recent_lines.extend(self._narrator.feed(event))
+            self._recent_lines.extend(self._progress_reporter.feed(event))
             self._fed_at = time.monotonic()
 
     def _draw(self) -> Any:
@@ -239,9 +232,9 @@ class LiveView:
 
         size = self._console.size
         with self._lock:
-            now = self._narrator.run_state.now + (time.monotonic() - self._fed_at)
+            now = self._progress_reporter.run_state.now + (time.monotonic() - self._fed_at)
             lines = frame(
-                self._narrator.run_state,
+                self._progress_reporter.run_state,
                 self._recent_lines,
                 now=now,
                 width=min(size.width - 1, 120),

@@ -222,6 +222,7 @@ class RunState:
             if "answers" in view:
                 self.answers[name] = view["answers"]
                 self.failure_reasons[name] = str(view.get("why") or "")
+            # ``key`` marks a keyframe, whose facts replace all earlier ones.
             self.facts[name] = facts_after(self.facts.get(name, {}), view, key=bool(event.get("key")))
         graph = event.get("graph") or {}
         if graph.get("overlay") is not None:

@@ -118,10 +118,9 @@ class Substitution:
         In a ``per_node`` section, node variables are left for the driver. The driver expands a command once
         more, so a dollar sign stays escaped there.
         """
-        # Group 3 of ``_REFERENCE`` is the name.
         full_match = _REFERENCE.fullmatch(text)
-        if full_match and full_match[3] in self.values and full_match[0] == f"${full_match[3]}":
-            parameter = full_match[3]
+        parameter = full_match[3] if full_match else None  # the name, without any ".part" after it
+        if parameter is not None and parameter in self.values and text == f"${parameter}":
             self.used.add(parameter)
             self.came_from[loc] = parameter
             if not self._within_expansion_limit(parameter, loc):
@@ -153,11 +152,12 @@ class Substitution:
         """Substitute the parameters in ``$(expression)``, and check it. Each node computes it later."""
 
         def expand_name(match: re.Match[str]) -> str:
-            if match[1] not in self.values:
-                return match[1]
-            self.used.add(match[1])
+            identifier = match[1]
+            if identifier not in self.values:
+                return identifier
+            self.used.add(identifier)
             # Beyond the size limit, which has been reported, "1" keeps the expression valid.
-            return self._source_text(match[1]) if self._within_expansion_limit(match[1], loc) else "1"
+            return self._source_text(identifier) if self._within_expansion_limit(identifier, loc) else "1"
 
         text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)
         tree = arithmetic.parse(text) if per_node and in_command else None

@@ -59,17 +59,17 @@ def _parse_success_condition(value: Any) -> Any:
             v=format_value(value),
             form="result.height > 0",
         )
-    # The groups are the JSON path, the operator and the expected value, which is JSON or plain text.
-    path = json_path(match[1])
+    path_text, operator, expected_text = match[1], match[2], match[3]
+    path = json_path(path_text)
     try:
-        expected = json.loads(match[3])
+        expected = json.loads(expected_text)
     except ValueError:
-        expected = match[3].strip("'\"")
+        expected = expected_text.strip("'\"")
     if isinstance(expected, list | dict):
         raise problem(
             "demand", "{v}: compare the response with one value, not a list or mapping", v=format_value(value)
         )
-    return SuccessCondition(path, match[2], expected)  # type: ignore[arg-type]
+    return SuccessCondition(path, operator, expected)  # type: ignore[arg-type]
 
 
 def _rate(value: Any) -> Any:

@@ -93,6 +93,7 @@ class Command:
             os.close(self._log_fd)
         if self._timer:
             self._timer.cancel()
+        # ``child.status`` is the pipe that carries the result of exec.
         error = result_of(child.status)
         os.close(child.status)
         if error:

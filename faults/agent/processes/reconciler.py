@@ -127,7 +127,8 @@ class Nodes:
     def start(self, name: str, why: str, done: Started | None = None) -> None:
         """Start a node under its active conditions. During ``down``, defer the start until it ends.
 
-        ``why`` is the reason that events report, such as ``first`` or ``heal``.
+        ``why`` is the reason that events report, such as ``first`` or ``heal``. ``done`` receives the
+        node's name, its PID and an error; the last two are None if the start is deferred or cancelled.
         """
         node = self.all[name]
         node.start_requested = True  # until a permanent stop
@@ -400,7 +401,7 @@ class Nodes:
         """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
         # Only a ``down`` status with a signal other than SIGKILL lets a graceful termination continue.
         if node.desired.status != DOWN or signal_number(node.desired.signal) == signal.SIGKILL:
-            task.number = signal.SIGKILL
+            task.number = signal.SIGKILL  # the signal that the task sends
 
     def _down_task(self, node: Node, since: float) -> TerminateTask:
         """Create the task that terminates a node for a ``down`` condition."""

@@ -102,16 +102,18 @@ class Connection:
         except OSError as error:
             self._pool.broken(self, reason_of(error))
             return
-        # Fast path: a complete response with cached headers needs no parsing. ``cached`` is (status, size).
+        # Fast path: a complete response with cached headers needs no parsing.
         if self._response is None and self.token is not None:
             header_end = data.find(b"\r\n\r\n") + 4
             cached = self._pool.header_cache.get(data[:header_end])
-            if cached is not None and cached[1] == len(data):
-                self.last_active_at = now = monotonic()
-                token, self.token = self.token, None
-                self._pool.on_response(token, now, cached[0], data[header_end:])
-                self._pool.free(self)
-                return
+            if cached is not None:
+                status, response_size = cached
+                if response_size == len(data):
+                    self.last_active_at = now = monotonic()
+                    token, self.token = self.token, None
+                    self._pool.on_response(token, now, status, data[header_end:])
+                    self._pool.free(self)
+                    return
         self._parse_response(data)
 
     def _write(self, events: int) -> bool:
@@ -198,10 +200,10 @@ class Pool:
         """Response headers with a Content-Length → status and total response size in bytes."""
         self._connections: list[Connection] = []
         self._idle: list[Connection] = []
-        self._connecting = 0
+        self._connecting_count = 0
         self._waiting: deque[tuple[Any, bytes, float]] = deque()
         self._backoff_until = 0.0
-        self._failure = _NONE_FREE
+        self._queue_timeout_reason = _NONE_FREE
 
     def ask(self, token: Any, data: bytes, until: float) -> None:
         """Send a request as soon as there is a connection, and give it up at ``until`` (monotonic s)."""
@@ -217,7 +219,7 @@ class Pool:
     def _connect(self) -> None:
         """Open another connection for the queued requests, within the limits and unless backing off."""
         if (
-            self._connecting >= min(len(self._waiting), _MAX_CONNECTING)
+            self._connecting_count >= min(len(self._waiting), _MAX_CONNECTING)
             or len(self._connections) >= self._max_connections
             or self._backoff_until
         ):
@@ -238,13 +240,13 @@ class Pool:
             sock.close()
             self._connect_failed(REASONS.get(code, "unreachable"))
             return
-        self._connecting += 1
+        self._connecting_count += 1
         self._connections.append(Connection(self, sock, tls_socket.handshake if tls_socket else None))
 
     def connected(self, connection: Connection) -> None:
         """Put a newly established connection to use."""
-        self._connecting -= 1
-        self._failure = _NONE_FREE
+        self._connecting_count -= 1
+        self._queue_timeout_reason = _NONE_FREE
         self.free(connection)
         self._connect()
 
@@ -255,8 +257,8 @@ class Pool:
 
     def _connect_failed(self, reason: str) -> None:
         """Back off after a failed attempt; fail the queued requests if no connection is established."""
-        self._failure = reason
-        if len(self._connections) == self._connecting:  # all of them are still connecting
+        self._queue_timeout_reason = reason
+        if len(self._connections) == self._connecting_count:  # all of them are still connecting
             waiting, self._waiting = self._waiting, deque()
             for token, _, _ in waiting:
                 self._failed(token, False, reason)  # False: nothing was sent
@@ -272,7 +274,7 @@ class Pool:
         """Give a connection the next queued request, or mark it idle."""
         if not self._waiting:
             self._idle.append(connection)
-        elif connection.ask(*self._waiting[0]):
+        elif connection.ask(*self._waiting[0]):  # sends the request; False if the connection is broken
             self._waiting.popleft()
         else:
             self._discard(connection)
@@ -305,7 +307,7 @@ class Pool:
             if deadline > now:
                 break
             waiting.popleft()
-            self._failed(token, False, self._failure)  # False: nothing was sent
+            self._failed(token, False, self._queue_timeout_reason)  # False: nothing was sent
         # Only connections that are not idle can time out. Use a copy, because a timeout removes its entry.
         any_busy = len(self._idle) < len(self._connections)
         connections_to_check = self._connections[:] if any_busy else []
@@ -313,7 +315,7 @@ class Pool:
         for connection in connections_to_check:
             if connection.connecting:
                 if now - connection.last_active_at > _CONNECT_TIMEOUT_S:
-                    self._failure = "timeout"
+                    self._queue_timeout_reason = "timeout"
                     self._discard(connection)
             elif connection.token is not None and connection.deadline <= now:
                 self.broken(connection, "timeout")
@@ -324,7 +326,7 @@ class Pool:
 
     def _discard(self, connection: Connection) -> None:
         if connection.connecting:
-            self._connecting -= 1
+            self._connecting_count -= 1
         if connection in self._idle:
             self._idle.remove(connection)
         self._connections.remove(connection)

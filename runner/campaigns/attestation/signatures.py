@@ -86,9 +86,10 @@ def _run_ssh_keygen(action: str, *arguments: str, data: bytes = b"") -> subproce
         raise SignatureError(
             "the program 'ssh-keygen' is missing: install OpenSSH's client (Debian: openssh-client)"
         )
+    namespace_options = [] if action == "find-principals" else ["-n", NAMESPACE]
     try:
         return subprocess.run(
-            [program, "-Y", action, *([] if action == "find-principals" else ["-n", NAMESPACE]), *arguments],
+            [program, "-Y", action, *namespace_options, *arguments],
             input=data,
             capture_output=True,
             timeout=TIMEOUT_S,

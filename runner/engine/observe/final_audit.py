@@ -44,6 +44,7 @@ def run_audit(live: AuditContext) -> None:
         if must_stop(timeout_s):
             return None
         within_s = BUDGET * timeout_s
+        # ``eye`` addresses the agent's monitor process.
         reply = pool.submit(
             link.request, "fetch", eye=True, gets=requests, timeout=timeout_s, within_s=within_s
         )

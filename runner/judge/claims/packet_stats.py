@@ -73,19 +73,19 @@ class PacketStats:
         delay = data.get("delay_s") or {}
         sent = int(data.get("sent") or 0)
         return cls(
-            sent,
-            int(data.get("received") or 0),
-            int(data.get("duplicated") or 0),
-            int(data.get("reordered") or 0),
-            int(data.get("corrupted") or 0),
-            delay.get("median"),
-            delay.get("p90"),
-            data.get("rate_bit_s"),
-            data.get("offered_bit_s"),
-            str(data.get("doubt") or ""),
-            late_s,
-            over_s / sent if sent else 0.0,
-            data.get("counts_valid") is True,
+            sent=sent,
+            received=int(data.get("received") or 0),
+            duplicated=int(data.get("duplicated") or 0),
+            reordered=int(data.get("reordered") or 0),
+            corrupted=int(data.get("corrupted") or 0),
+            median=delay.get("median"),
+            p90=delay.get("p90"),
+            rate=data.get("rate_bit_s"),
+            offered=data.get("offered_bit_s"),
+            unreliable_reason=str(data.get("doubt") or ""),
+            late_s=late_s,
+            gap_s=over_s / sent if sent else 0.0,
+            counts_valid=data.get("counts_valid") is True,
         )
 
 
@@ -157,22 +157,22 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
             None, f"{stats.sent} packets sent", f"{stats.sent} packets are too few for a measurement"
         )
     if part in PROBABILITIES:
-        return _probability(part, case, level)
+        return _compare_probability(part, case, level)
     if part == "rate_bit_s":
-        return _rate(case)
-    return _time(part, case)
+        return _compare_throughput(case)
+    return _compare_delay_or_jitter(part, case)
 
 
 def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CONFIDENCE) -> str:
     """Return why the pooled packets do not rule out the alternative; empty if they do.
 
-    All pairs must have the same expected value and the same alternative.
+    All pairs must have the same expected value and the same alternative for the link parameter ``part``.
     """
-    counts = [_count(part, case) for case in cases]
+    counts = [_affected_and_total(part, case) for case in cases]
     count, total = (sum(column) for column in zip(*counts, strict=True))
     low, high = confidence_interval(count, total, level)
     # The alternative is ruled out if its expected range lies outside the confidence interval.
-    alternative_min, alternative_max = _range(part, cases[0].alternative, cases[0])
+    alternative_min, alternative_max = _expected_fraction_range(part, cases[0].alternative, cases[0])
     if low > alternative_max or high < alternative_min:
         return ""
     expected, other = (
@@ -198,7 +198,7 @@ def _ms(seconds: float) -> str:
 # -- probabilities
 
 
-def _count(parameter: str, case: MeasuredPair) -> tuple[int, int]:
+def _affected_and_total(parameter: str, case: MeasuredPair) -> tuple[int, int]:
     """Return the number of packets that show an impairment, and the total that it is a fraction of."""
     stats = case.stats
     if parameter == "loss":
@@ -208,7 +208,7 @@ def _count(parameter: str, case: MeasuredPair) -> tuple[int, int]:
     return (stats.reordered if parameter == "reorder" else stats.corrupted), stats.received
 
 
-def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
+def _expected_fraction_range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
     """Return the expected range of the fraction of affected packets; link impairments can interact."""
     if parameter == "loss":
         # A corrupted header also loses the packet, and a duplicate can make up for a lost one.
@@ -219,6 +219,7 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
             max_loss = 1 - (1 - max_loss) * (baseline.received / baseline.sent)
         return link.loss * (1 - link.duplicate), max_loss
     if parameter == "duplicate":
+        # A duplicate is seen only if both copies arrive.
         return link.duplicate * (1 - link.loss) ** 2, link.duplicate
     if parameter == "corrupt":
         return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
@@ -232,9 +233,9 @@ def _range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[flo
     return link.reorder * (1 - invisible), (1.0 if jitter_reorders else link.reorder)
 
 
-def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
+def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Match:
     """Check whether the confidence interval of a measured probability overlaps its expected range."""
-    count, total = _count(parameter, case)
+    count, total = _affected_and_total(parameter, case)
     if total < MIN_PACKETS:
         return Match(
             None, f"{total} packets arrived", f"only {total} packets arrived, too few for a measurement"
@@ -243,7 +244,7 @@ def _probability(parameter: str, case: MeasuredPair, level: float) -> Match:
     if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.stats.gap_s:
         return Match(None, f"{count} of {total}", "the delay is too short for packets to be reordered")
     low, high = confidence_interval(count, total, level)
-    expected_min, expected_max = _range(parameter, case.expected, case)
+    expected_min, expected_max = _expected_fraction_range(parameter, case.expected, case)
     text = (
         f"{100 * count / total:.3g}% of {total} packets "
         f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
@@ -262,7 +263,7 @@ def quantile(c: LinkCondition, q: float) -> float:
     return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
 
 
-def _time(parameter: str, case: MeasuredPair) -> Match:
+def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
     """Compare the measured increase in delay or jitter over the baseline with the expected increase.
 
     The result is inconclusive unless the measurement is closer to the expected increase than to that of the
@@ -316,10 +317,11 @@ def _spread(link: LinkCondition) -> float:
 # -- rate
 
 
-def _rate(case: MeasuredPair) -> Match:
+def _compare_throughput(case: MeasuredPair) -> Match:
     """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit.
 
     The result is inconclusive if the link or the test traffic was too slow to show the limit.
+    ``RATE_SHARE`` is the relative tolerance. A rate above ``RATE_FREE`` times a limit clearly exceeds it.
     """
     stats = case.stats
     limit, former_limit = case.expected.rate_bit_s, case.alternative.rate_bit_s

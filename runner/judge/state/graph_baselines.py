@@ -36,7 +36,7 @@ class GraphBaselines:
                 oldest = start - resolution_s(self._memory.sample_s)
                 before = [snapshot for snapshot in self._recent if oldest <= snapshot.t <= start]
                 self._measure(start, before[-FAULT_SAMPLES:], nodes)
-        self._recent.append(replace(seen, nodes={}))
+        self._recent.append(replace(seen, nodes={}))  # baselines need only the graphs
 
     def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:
         """Measure the baseline of a steady state that was reached at ``t``."""
@@ -55,28 +55,27 @@ class GraphBaselines:
             (dict(baselines[-1].degrees), baselines[-1].mutual) if baselines else ({}, frozenset())
         )
         for kind in {*OBSERVED_GRAPHS, *(name for snapshot in samples for name in snapshot.reported)}:
-            if sampled_degrees := [
+            sampled_degrees = [
                 by_node for snapshot in samples if (by_node := _degrees(snapshot, kind, nodes)) is not None
-            ]:
-                # Skip the computation if all samples are the same.
-                medians = (
-                    sampled_degrees[0]
-                    if all(by_node == sampled_degrees[0] for by_node in sampled_degrees)
-                    else {
-                        node: statistics.median_low(
-                            by_node[node] for by_node in sampled_degrees if node in by_node
-                        )
-                        for node in set().union(*sampled_degrees)
-                    }
-                )
-                degrees[kind] = {
-                    **degrees.get(kind, {}),
-                    **{node: degree for node, degree in medians.items() if degree},
-                }
+            ]
+            if sampled_degrees:
+                medians = _median_degrees(sampled_degrees)
+                nonzero_medians = {node: degree for node, degree in medians.items() if degree}
+                degrees[kind] = {**degrees.get(kind, {}), **nonzero_medians}
         mutual |= {
             name for snapshot in samples for name, graph in snapshot.reported.items() if graph.is_mutual
         }
         baselines.append(GraphBaseline(t, degrees, mutual))
+
+
+def _median_degrees(samples: Sequence[dict[str, int]]) -> dict[str, int]:
+    """Return each node's median degree over the samples that include the node."""
+    if all(sample == samples[0] for sample in samples):  # fast path
+        return samples[0]
+    return {
+        node: statistics.median_low(sample[node] for sample in samples if node in sample)
+        for node in set().union(*samples)
+    }
 
 
 def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
@@ -101,7 +100,8 @@ def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str,
     if snapshot.reach is None:
         return None
     members = frozenset(nodes)
-    blocks, cut = [block & members for block in snapshot.reach[0]], snapshot.reach[1]
+    all_blocks, cut = snapshot.reach
+    blocks = [block & members for block in all_blocks]
     degrees = dict.fromkeys(nodes, 0)
     # A node's degree is the number of other nodes in the blocks that it reaches in both directions.
     for i, block in enumerate(blocks):

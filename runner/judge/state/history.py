@@ -71,7 +71,7 @@ class History(Timeline):
     ) -> None:
         super().__init__()
         self._groups = groups
-        self._is_ahead = ahead is not None
+        self._has_full_index = ahead is not None
         self._index = ahead if ahead is not None else JournalIndex()
         self.model_timeline = self._index.model_timeline
         self.roster = Roster(())
@@ -83,14 +83,14 @@ class History(Timeline):
         self.units: Mapping[str, float] = {}
         self.snapshot: Snapshot | None = None
         self.first_sample: float | None = None
-        self._unfollowed = UnlocatedNodes()
+        self._unlocated_nodes = UnlocatedNodes()
         ready_times = None if ahead is None else ahead.ready_times
         self._nodes = NodeTracker(self.model_timeline, self.memory, self._index.start, ready_times)
         self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
         self._last_sampled: Snapshot | None = None
-        self._times: deque[float] = deque(maxlen=24)
+        self._sample_times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
 
@@ -102,7 +102,7 @@ class History(Timeline):
         if kind == "sample":
             return self._sample(typed(record))
         # A live run has no index of the whole journal, so it builds one as the events arrive.
-        if kind in AHEAD and not self._is_ahead:
+        if kind in AHEAD and not self._has_full_index:
             self._index.feed(record)
         if kind == "missed":
             return self._missed(typed(record))
@@ -117,20 +117,17 @@ class History(Timeline):
     def _run(self, event: RunEvent) -> None:
         """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
-        if not self._is_ahead:
+        if not self._has_full_index:
             self.model_timeline.membership = Membership(participants_of(event))
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
             name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
         }
         self._reported = LayerGraphs(self.roster, layers)
-        self._baselines = [(GraphBaselines(self.memory), self.roster.members)] + [
-            (
-                GraphBaselines(memory),
-                tuple(node for node in self.roster.members if node in layers.members[name]),
-            )
-            for name, memory in self.memory.by_layer.items()
-        ]
+        self._baselines = [(GraphBaselines(self.memory), self.roster.members)]
+        for name, layer_memory in self.memory.by_layer.items():
+            layer_nodes = tuple(node for node in self.roster.members if node in layers.members[name])
+            self._baselines.append((GraphBaselines(layer_memory), layer_nodes))
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
         quorums = HealthyQuorums(event, self, self.model_timeline)
@@ -161,12 +158,15 @@ class History(Timeline):
         )
 
     def _update_fault_periods(self) -> None:
-        """Update the periods that baselines precede, after the set of faults changed."""
+        """Update the faults' (start, end) times, which determine when baselines are measured.
+
+        ``begun`` is the start of the current experiment, and ``loads`` holds the workload histories.
+        """
         self.memory.faults = sorted(
             (occurrence.start, inf if occurrence.end is None else occurrence.end)
             for occurrence in self.occurrences.values()
         )
-        if not self._is_ahead:
+        if not self._has_full_index:
             record_baseline_period(self.memory.loads, self.occurrences.values(), self.begun)
 
     def _anew(self, event: AnewEvent) -> None:
@@ -182,7 +182,10 @@ class History(Timeline):
         self.roster = Roster(self.roster.nodes, targets_by_name)
 
     def roster_at(self, t: float, begun: float, occurrence: str = "") -> Roster:
-        """Return the nodes, with the targets that step names select at ``t`` in a window."""
+        """Return the nodes, with the targets that step names select at ``t`` in an expectation's window.
+
+        ``occurrence`` names the window's fault, and ``begun`` is that fault's start time.
+        """
         if self._step_targets is None or self._step_targets.roster is not self.roster:
             self._step_targets = StepTargets(self.roster, self.occurrences)
         return self._step_targets.roster_at(t, begun, occurrence)
@@ -190,7 +193,12 @@ class History(Timeline):
     def _model(self, event: ModelEvent) -> None:
         """Record a new desired state. The first fault freezes the block intervals."""
         change = model_of(event)
-        if self.zero is not None and change.at < self.memory.first_fault and (change.state or change.events):
+        has_reached_steady_state = self.zero is not None
+        if (
+            has_reached_steady_state
+            and change.at < self.memory.first_fault
+            and (change.state or change.events)
+        ):
             self.memory.first_fault = change.at
             for estimator in self._estimators().values():
                 estimator.freeze(change.at)
@@ -210,10 +218,10 @@ class History(Timeline):
 
     def _record_location(self, event: ProblemEvent | PlaceEvent) -> None:
         """Track a node that moved to another host, or that was found there."""
-        self._unfollowed.record(event)
+        self._unlocated_nodes.record(event)
         if event["event"] == "place":
             self._reported.add_addresses(event["node"], event.get("addresses") or ())
-        self.memory.unfollowed = self._unfollowed.reasons()
+        self.memory.unfollowed = self._unlocated_nodes.reasons()
 
     # -- samples
 
@@ -225,7 +233,8 @@ class History(Timeline):
 
     def _unobserved_snapshot(self, t: float) -> Snapshot:
         """Build the snapshot of a time at which no node was observed, and record the interruption."""
-        self.memory.visibility.interrupt(self.memory.last_two_sample_times[1])
+        _, last_sample_at = self.memory.last_two_sample_times
+        self.memory.visibility.interrupt(last_sample_at)
         previous_views = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, previous_views)
         self.snapshot = Snapshot(t, nodes, model=self.model_timeline.state(t))
@@ -235,13 +244,16 @@ class History(Timeline):
         """Apply a sample and return its snapshot, preceded by an unobserved one if it ends a sampling gap."""
         t = float(event["t"])
         snapshots = []
-        # The unobserved snapshot is dated to the middle of the gap.
-        if len(self._times) > 1 and (gap := t - self._times[-1]) > max(GAP * self.memory.sample_s, MIN_GAP_S):
-            snapshots.append(self._unobserved_snapshot(t - gap / 2))
-        self._times.append(t)
+        if len(self._sample_times) > 1:
+            gap_s = t - self._sample_times[-1]
+            if gap_s > max(GAP * self.memory.sample_s, MIN_GAP_S):
+                middle_of_gap = t - gap_s / 2
+                snapshots.append(self._unobserved_snapshot(middle_of_gap))
+        self._sample_times.append(t)
         self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
-        self.memory.last_two_sample_times = self.memory.last_two_sample_times[1], t
+        _, previous_sample_at = self.memory.last_two_sample_times
+        self.memory.last_two_sample_times = previous_sample_at, t
         if self.first_sample is None:
             self.first_sample = t
         previous = self._last_sampled
@@ -253,7 +265,7 @@ class History(Timeline):
             self._edges(event, "sockets", previous.sockets if previous else None),
             self._current_reach(event, t),
             self.model_timeline.state(t),
-            self._escaped(float(event.get("swept", t)), t),
+            self._escaped(float(event.get("swept", t)), t),  # since the last reachability scan
             udp=event.get("udp", previous.udp if previous else None),
         )
         self.snapshot = self._hide_unreachable(self._last_sampled)
@@ -266,29 +278,29 @@ class History(Timeline):
 
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
-        zero = self.zero or 0.0
+        steady_at = self.zero or 0.0
         # Note a lost host or a failed stop or start command (``lost``), which may explain liveness failures.
         host_loss = self._index.outages.excuses(snapshot.t)
         if host_loss is not None:
-            snapshot = replace(snapshot, lost=host_loss.text(zero))
+            snapshot = replace(snapshot, lost=host_loss.text(steady_at))
         elif failed_command := next(
             (command for command in self._index.commands if command.since <= snapshot.t <= command.until),
             None,
         ):
             snapshot = replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
         hidden = {
-            node.name: outage.text(zero)
+            node.name: outage.text(steady_at)
             for node in (self.roster.nodes if any(self._index.outages) else ())
             if (outage := self._index.outages.hides(node.host, snapshot.t))
         }
         # A node that moved to another host is unobserved rather than unresponsive until it is found there.
-        for name, reason in self._unfollowed.reasons().items():
+        for name, reason in self._unlocated_nodes.reasons().items():
             view = snapshot.nodes.get(name)
             if view and reason and (view.status, view.answers) == ("running", False):
                 hidden.setdefault(name, reason)
-        # The gap in the observations begins at the previous sample.
+        previous_sample_at, _ = self.memory.last_two_sample_times
         for name in hidden:
-            self.memory.visibility.interrupt(self.memory.last_two_sample_times[0], node=name)
+            self.memory.visibility.interrupt(previous_sample_at, node=name)
         for name in self._hidden - hidden.keys():
             if snapshot.nodes[name].answers:
                 self.memory.visibility.resume(snapshot.t, node=name)
@@ -338,7 +350,7 @@ class History(Timeline):
 
     def _sampling_interval_s(self) -> float:
         """Return the median time between the recent samples; 0.5 s until there are two."""
-        times = list(self._times)
+        times = list(self._sample_times)
         gaps = [b - a for a, b in itertools.pairwise(times)]
         return statistics.median(gaps) if gaps else 0.5
 
@@ -360,15 +372,13 @@ class History(Timeline):
 
         Each layer uses the first of ``CHAIN_FACTS`` that it has an estimator for. The slowest layer decides.
         """
-        candidates_by_layer = (
-            map(memory.interval_estimators.get, CHAIN_FACTS)
-            for memory in self.memory.by_layer.values() or (self.memory,)
-        )
-        estimators = (next(filter(None, candidates), None) for candidates in candidates_by_layer)
-        return max(
-            (interval.unit_s for estimator in estimators if estimator and (interval := estimator.interval())),
-            default=None,
-        )
+        intervals_s = []
+        for memory in self.memory.by_layer.values() or (self.memory,):
+            candidates = map(memory.interval_estimators.get, CHAIN_FACTS)
+            estimator = next(filter(None, candidates), None)
+            if estimator and (interval := estimator.interval()):
+                intervals_s.append(interval.unit_s)
+        return max(intervals_s, default=None)
 
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
         """Return the intervals of these facts that became known only after the steady state."""

@@ -57,20 +57,20 @@ def occurrence_of(event: StepEvent) -> Occurrence:
     """Parse a ``step`` event. Each span becomes its own interval, even if spans overlap."""
     spans = event.get("spans") or [[event["start"], event.get("end"), None]]
     return Occurrence(
-        event["step"],
-        event["trial"],
-        event.get("kind", ""),
-        tuple(event.get("targets", ())),
-        {side: tuple(nodes) for side, nodes in (event.get("sides") or {}).items()},
-        frozenset(event.get("claims", ())),
-        float(event["start"]),
-        None if (end := event.get("end")) is None else float(end),
-        tuple(
+        step=event["step"],
+        name=event["trial"],
+        kind=event.get("kind", ""),
+        targets=tuple(event.get("targets", ())),
+        sides={side: tuple(nodes) for side, nodes in (event.get("sides") or {}).items()},
+        claims=frozenset(event.get("claims", ())),
+        start=float(event["start"]),
+        end=None if (end := event.get("end")) is None else float(end),
+        intervals=tuple(
             Interval(float(span_start), None if span_end is None else float(span_end), _units(units))
             for span_start, span_end, units in spans
         ),
-        bool(event.get("permanent", False)),
-        frozenset(event.get("draws") or ()),
+        permanent=bool(event.get("permanent", False)),
+        drawn_fields=frozenset(event.get("draws") or ()),
     )
 
 

@@ -47,7 +47,7 @@ class Backend(abc.ABC):
         self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
         self.ledger = ContainerLedger(self.masked)
         """Receives the failures of the containers that are not nodes, from ``create`` to ``close_ledger``."""
-        self.is_abandoned: Callable[[], bool] = bool
+        self.is_abandoned: Callable[[], bool] = lambda: False
         """Returns whether the run is ending early. ``sync_ledger`` must call it while it waits for long."""
         self.report: Report = lambda text: None
         """Shows progress."""

@@ -182,7 +182,8 @@ def level_of(line: str) -> int:
         return CRASH
     if match := _LEVEL.search(line):
         # Each log format has its own group. The level's initial is enough, and Redis marks warnings with "#".
-        initial = match[match.lastindex or 0][0].upper()
+        level_text = match[match.lastindex or 0]
+        initial = level_text[0].upper()
         return {"E": ERROR, "W": WARNING, "#": WARNING}.get(initial, INFO)
     return WARNING if _PROBLEM.search(line) and not _STACK_FRAME.match(line) else INFO
 

@@ -103,6 +103,7 @@ class Recording:
         self._last_bucket = bucket
         self.state.record_all(bucket, states)
         facts = [(name, node.facts if node.answers else {}) for name, node in nodes.items()]
+        # The check for an integer only saves a call in the common case.
         heights = {
             node_name: height if type(height := node_facts.get("height")) is int else _height(node_facts)
             for node_name, node_facts in facts
@@ -164,12 +165,8 @@ class Recording:
     def _edge_indexes(self, edges: Iterable[tuple[str, str]]) -> list[int]:
         """Flatten edges to a sorted list of node indexes, two per edge. Drop edges to unknown nodes."""
         index_pairs = ((self._index.get(node), self._index.get(peer)) for node, peer in edges)
-        return [
-            index
-            for pair in sorted(candidate for candidate in index_pairs if None not in candidate)
-            for index in pair
-            if index is not None
-        ]
+        known_pairs = sorted((i, j) for i, j in index_pairs if i is not None and j is not None)
+        return [index for pair in known_pairs for index in pair]
 
     def _record_partitions(self, bucket: int, snapshot: Snapshot) -> None:
         """Record how many nodes each node is partitioned from, in at least one direction.
@@ -220,8 +217,8 @@ def record(
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
-    # Floor division of the negated value rounds up.
-    samples_per_bucket, sample_count = max(1, -(-len(index.samples) // MAX_BUCKETS)), 0
+    samples_per_bucket = max(1, (len(index.samples) + MAX_BUCKETS - 1) // MAX_BUCKETS)  # rounded up
+    sample_count = 0
     for event in journal:
         for snapshot in history.feed(event):
             if sample_count % samples_per_bucket == 0:
@@ -270,7 +267,7 @@ def _height(facts: Mapping[str, Any]) -> Value:
     """Return a node's ``height`` fact, or else the height of its ``head``."""
     height, head = facts.get("height"), facts.get("head")
     if height is None and head is not None and is_point(head):
-        height = head[0]
+        height = head[0]  # a point is (height, hash)
     return height if isinstance(height, int | float) else None
 
 

@@ -22,6 +22,7 @@ _MAX_QUEUE_LENGTH = 1 << 18
 _BUFFER = 64 << 20
 _MAX_SEND_BYTES = 96 << 10
 _NFQA_MARK, _NFQA_CAP_LEN, _NFQA_PAYLOAD = 3, 13, 10
+_NFQA_VERDICT_HDR = 2
 _FIRST_ATTRIBUTE_OFFSET = 32
 """Offset of the first netlink attribute after NFQA_PACKET_HDR."""
 
@@ -104,8 +105,8 @@ class Queue:
 
     def accept_changed(self, packet: Packet, data: bytes) -> bytes:
         """Build an accept verdict that replaces the packet's contents with ``data``."""
-        # Attribute 2 is NFQA_VERDICT_HDR. The zero mark below clears the packet's traffic class.
-        verdict_header = attr(2, struct.pack(">II", ACCEPT, packet.id))
+        # The zero mark below clears the packet's traffic class.
+        verdict_header = attr(_NFQA_VERDICT_HDR, struct.pack(">II", ACCEPT, packet.id))
         return _message(
             self.number,
             _VERDICT,
@@ -173,6 +174,6 @@ def _message(queue: int, kind: int, body: bytes, flags: int) -> bytes:
 
 def _verdict(queue: int, code: int) -> bytes:
     """Encode a verdict that clears the class mark, without the trailing four-byte packet ID."""
-    # Attribute 2 is NFQA_VERDICT_HDR: the verdict, then a placeholder for the packet ID, which is cut off.
-    body = attr(_NFQA_MARK, bytes(4)) + attr(2, struct.pack(">II", code, 0))
+    # The 0 is a placeholder for the packet ID, so that the encoded lengths include it.
+    body = attr(_NFQA_MARK, bytes(4)) + attr(_NFQA_VERDICT_HDR, struct.pack(">II", code, 0))
     return _message(queue, _VERDICT, body, REQUEST)[:-4]

@@ -47,11 +47,12 @@ def parse_timestamp(stamp: str) -> float | None:
     parts = _STAMP.fullmatch(stamp)
     if parts is None:
         return None
+    date_and_time, fraction, utc_offset = parts.groups()
     try:
-        whole_seconds = datetime.fromisoformat(parts[1] + parts[3].replace("Z", "+00:00"))
+        whole_seconds = datetime.fromisoformat(date_and_time + utc_offset.replace("Z", "+00:00"))
     except ValueError:
         return None
-    return whole_seconds.timestamp() + float(parts[2] or 0)
+    return whole_seconds.timestamp() + float(fraction or 0)
 
 
 def read(line: bytes) -> Entry:
@@ -126,8 +127,8 @@ def files(path: str) -> list[str]:
     """Return the resolved files that match a glob, oldest first by the runtime's numbering."""
     if "*" not in path:
         return [resolve_symlinks(path)]
-    folder, _, _ = path.partition("*")
-    folder = folder.rpartition("/")[0]
+    before_wildcard, _, _ = path.partition("*")
+    folder, _, _ = before_wildcard.rpartition("/")
     paths = glob(resolve_symlinks(folder) + path[len(folder) :])
     # Shorter names come first, so that 9.log precedes 10.log.
     return [resolve_symlinks(file) for file in sorted(paths, key=lambda name: (len(name), name))]
