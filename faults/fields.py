@@ -189,11 +189,11 @@ def parse_moment(value: Any) -> Moment:
         return value
     if isinstance(value, str):
         offset_match = re.fullmatch(rf"(.+?) ([+-]) ({NUMBER}(?:ms|s|m|h| [a-z][a-z_]*))", value)
-        anchor, sign, offset = (
-            (offset_match[1], offset_match[2], parse_duration(offset_match[3]))
-            if offset_match
-            else (value, "+", Duration(0))
-        )
+        if offset_match:
+            anchor, sign, offset_text = offset_match.groups()
+            offset = parse_duration(offset_text)
+        else:
+            anchor, sign, offset = value, "+", Duration(0)
         direction: Literal[1, -1] = 1 if sign == "+" else -1
         if anchor_match := re.fullmatch(rf"end of ({NAME}(?:\.\d+)?)", anchor):
             return Moment("end", anchor_match[1], plus=offset, sign=direction)
@@ -307,7 +307,8 @@ def _signed_seconds(text: str) -> float:
     """Convert a signed duration such as ``-200ms`` to seconds."""
     match = re.fullmatch(rf"([-+])({NUMBER})(ms|s|m|h)", text)
     assert match
-    return (1 if match[1] == "+" else -1) * float(match[2]) * CLOCK_UNITS[match[3]]
+    sign, number, unit = match.groups()
+    return (1 if sign == "+" else -1) * float(number) * CLOCK_UNITS[unit]
 
 
 parse_offset = _range_parser(

@@ -71,13 +71,12 @@ def contents() -> dict[str, Path]:
         repository / "runner" / "__init__.py",
         *sorted((repository / "runner" / "devnet").rglob("*.py")),
     ]
-    return {
-        **{
-            str(path): path
-            for path in [*files, *sorted(shared_libraries), *([cache] if cache.exists() else [])]
-        },
-        **{f"{CODE}/{path.relative_to(repository)}": path for path in source_files},
-    }
+    files += sorted(shared_libraries)
+    if cache.exists():
+        files.append(cache)
+    runtime = {str(path): path for path in files}
+    devnet_code = {f"{CODE}/{path.relative_to(repository)}": path for path in source_files}
+    return runtime | devnet_code
 
 
 def write_layer(file: IO[bytes]) -> None:

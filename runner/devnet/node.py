@@ -72,7 +72,8 @@ class Node:
         # The minimum time between ticks: a twentieth of a layer, but between 10 and 100 ms.
         self._tick_s = min(0.1, max(0.01, config.layer_s / 20))
         self._disk = Disk(config.data)
-        self.core: Core = build(config)(config, self._disk.read())
+        core_class = build(config)  # with the configured bugs
+        self.core: Core = core_class(config, self._disk.read())
         self._connections: dict[int, _Connection] = {}
         self._by_fd: dict[int, _Connection] = {}
         self._unwritten: list[Sequence[Any]] = []

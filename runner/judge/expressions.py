@@ -33,11 +33,10 @@ def evaluate(that: That, view: View) -> Finding:
     )
     if silent_since is not None and soundness.is_overdue(view, silent_since):
         # A silent node misses a recovery deadline whose condition needs it.
-        unresponsive = (node for node in finding.nodes if view.node(node).answers is False)
-        nodes = {
-            **finding.nodes,
-            **{node: (Answer.VIOLATED, finding.nodes[node][1]) for node in unresponsive},
-        }
+        nodes = dict(finding.nodes)
+        for node, (_, reason) in finding.nodes.items():
+            if view.node(node).answers is False:
+                nodes[node] = Answer.VIOLATED, reason
         return finding._replace(answer=Answer.VIOLATED, nodes=nodes, polled=None)
     return finding
 
@@ -112,19 +111,21 @@ def _examine(view: View, declared: NodePredicate) -> tuple[Evidence, Needs]:
     check = _in_head_units(view, declared)
     evidence = cast(Evidence, check.examine(view))
     if check is not declared and declared.also_in_own_unit:
-        evidence = (
-            in_own_unit
-            if (in_own_unit := cast(Evidence, declared.examine(view))).counterexample
-            else evidence
-        )
+        declared_evidence = cast(Evidence, declared.examine(view))
+        if declared_evidence.counterexample:
+            evidence = declared_evidence
     return evidence, check.needs()
 
 
 def _in_head_units(view: View, check: NodePredicate) -> NodePredicate:
-    """Return the predicate with the fact that numbers its blocks as ``head`` does, if it is about blocks."""
+    """Return the predicate with the fact that numbers its blocks as ``head`` does, if it is about blocks.
+
+    For example, ``finalized`` becomes ``finalized_slot`` where ``head`` counts slots.
+    """
     if not check.on_blocks:
         return check
-    fact = layer_split.in_head_units(view, check, declared_fact := vars(check)["fact"])
+    declared_fact = vars(check)["fact"]
+    fact = layer_split.in_head_units(view, check, declared_fact)
     return check if fact == declared_fact else check.model_copy(update={"fact": fact})
 
 
@@ -166,8 +167,9 @@ def awaits_witness(that: That, *, negated: bool = False) -> bool:
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):
         return awaits_witness(that.inner, negated=not negated)
+    requires_event = isinstance(that, Named) and that.predicate.awaits_witness
     # Negation turns a required event into a forbidden one, and vice versa.
-    return (isinstance(that, Named) and that.predicate.awaits_witness) is not negated
+    return requires_event is not negated
 
 
 def is_irreversible(that: That) -> bool:
@@ -311,7 +313,8 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             facts.update(value for value in values if isinstance(value, str))
             facts.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
-            facts.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
+            graph = vars(_subject(leaf)).get("graph")
+            facts.update(graph_needs(graph).facts)
     # Add the facts with which each group of nodes numbers the same blocks as ``head`` does.
     groups = declarations(scenario.network).values()
     return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
@@ -319,15 +322,11 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
     """Return the facts whose interval must be learned before their progress can be judged."""
-    # Identify the predicates of ``always`` expectations, which are checked throughout the run.
-    always_ids = set(
-        map(
-            id,
-            predicates(
-                *(expectation.that for expectation in scenario.expect if expectation.phase == "always")
-            ),
-        )
-    )
+    checked_throughout = [
+        expectation.that for expectation in scenario.expect if expectation.phase == "always"
+    ]
+    # Compare by identity, because an equal predicate may also occur in another phase.
+    always_ids = {id(predicate) for predicate in predicates(*checked_throughout)}
     facts = (
         predicate.fact_to_pace(throughout=id(predicate) in always_ids)
         for predicate in predicates(*expressions(scenario))

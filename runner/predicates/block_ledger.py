@@ -99,7 +99,7 @@ class Ledger:
         lowest_replaced = min(block_height for block_height, _, _ in replaced) if replaced else None
         tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
         is_reorg = lowest_replaced is not None or tip_fell
-        self._follow(t, node, points, tip, old_tip, reorganised=is_reorg)
+        self._update_current_chain(t, node, points, tip, old_tip, reorganised=is_reorg)
         # After a reorg, record its range of heights and forget the blocks above the new tip.
         if tip and is_reorg:
             lowest_changed = tip[0] + 1 if lowest_replaced is None else lowest_replaced
@@ -115,8 +115,9 @@ class Ledger:
         """Record the same report for several nodes, in order. Yield (node, replaced blocks)."""
         remaining = nodes
         # Fast path: update all nodes whose chains merely grow in one batch.
-        if tip and self._is_new(nodes, points, tip):
-            extending = self._extending_nodes(nodes, min(points)[0], tip)
+        if tip and self._are_new_heights(nodes, points, tip):
+            lowest_height, _ = min(points)
+            extending = self._extending_nodes(nodes, lowest_height, tip)
             if extending:
                 self._extend(t, extending, points, tip)
                 extended = set(extending)
@@ -126,7 +127,7 @@ class Ledger:
             if replaced is not None:
                 yield node, replaced
 
-    def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
+    def _are_new_heights(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
         """Return whether the blocks' heights are new to all these nodes, and add no fork below the tip."""
         for height, digest in points:
             by_hash = self.reports.get(height)
@@ -147,8 +148,9 @@ class Ledger:
         """
         old_tips = set(map(self.tip.get, nodes))
         all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
-        by_hash = self.reports.get(tip[0])
-        tip_opens_fork = bool(by_hash) and tip[1] not in (by_hash or ())
+        tip_height, tip_hash = tip
+        known_hashes = self.reports.get(tip_height, ())
+        tip_opens_fork = bool(known_hashes) and tip_hash not in known_hashes
         # Without any fork, it is enough that a node's old tip is below the new blocks.
         if not self.forked and not tip_opens_fork:
             if all_tips_are_lower and self._possibly_diverged.isdisjoint(nodes):
@@ -167,10 +169,13 @@ class Ledger:
             return nodes
         self.flush()
         for node in nodes:
-            chain, old_tip = self.chain[node], self.tip[node]
-            # The node skipped heights, so it may have switched sides at a fork within its known chain.
-            if old_tip[0] + 1 < lowest and chain and (tip_opens_fork or self.forked[-1] >= next(iter(chain))):
-                return ()
+            chain, (old_height, _) = self.chain[node], self.tip[node]
+            skipped_heights = old_height + 1 < lowest
+            if skipped_heights and chain:
+                # The node may have switched sides at a fork within its known chain.
+                first_known_height = next(iter(chain))
+                if tip_opens_fork or self.forked[-1] >= first_known_height:
+                    return ()
         return nodes
 
     def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
@@ -181,7 +186,8 @@ class Ledger:
         """
         if tip in self.disputed:
             return True
-        earlier_reporters = self.reports.get(tip[0], {}).get(tip[1], ())
+        tip_height, tip_hash = tip
+        earlier_reporters = self.reports.get(tip_height, {}).get(tip_hash, ())
         # Try the cached side IDs first; None stands for a node without one.
         sides = {*map(self._sides.get, nodes), *map(self._sides.get, earlier_reporters)}
         if len(sides) == 1 and None not in sides:
@@ -191,7 +197,7 @@ class Ledger:
             self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain
         }.values()
         return len(one_node_per_side) > FEW_SIDES or any(
-            self._differ(a, b, tip[0]) for a, b in combinations(one_node_per_side, 2)
+            self._differ(a, b, below=tip_height) for a, b in combinations(one_node_per_side, 2)
         )
 
     def _side(self, node: str) -> int:
@@ -238,11 +244,13 @@ class Ledger:
         # For speed, nodes with the same previous height share one entry. Usually that is all of them.
         entry_by_old_height = {height: (t, height) for height, _ in {self.tip[node] for node in nodes}}
         if len(entry_by_old_height) == 1:
-            self.before.update(dict.fromkeys(nodes, *entry_by_old_height.values()))
+            (shared_entry,) = entry_by_old_height.values()
+            self.before.update(dict.fromkeys(nodes, shared_entry))
         else:
             self.before.update({node: entry_by_old_height[self.tip[node][0]] for node in nodes})
         self.tip.update(dict.fromkeys(nodes, tip))
-        self.max_height = max(self.max_height, max(points)[0])
+        highest, _ = max(points)
+        self.max_height = max(self.max_height, highest)
 
     def _reporters(self, by_hash: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
         """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
@@ -301,7 +309,7 @@ class Ledger:
                 break
         return shared, unshared
 
-    def _follow(
+    def _update_current_chain(
         self,
         t: float,
         node: str,
@@ -318,14 +326,14 @@ class Ledger:
         """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
-        may_have_moved = (
+        may_have_switched_forks = (
             chain
             and tip is not None
             and old_tip is not None
             and old_tip[0] + 1 < lowest  # the node skipped heights
-            and self._may_have_moved(chain, old_tip[0], lowest)
+            and self._may_have_switched_forks(chain, old_tip[0], lowest)
         )
-        if may_have_moved or (chain and reorganised):
+        if may_have_switched_forks or (chain and reorganised):
             # The node had a reorg, or may have switched forks in the heights that it skipped. The depth is
             # unknown, so no earlier hash can be trusted.
             chain = self.chain[node] = {}
@@ -336,7 +344,7 @@ class Ledger:
         if tip and self.forked:
             self._invalidate_ancestors(node, tip)
 
-    def _may_have_moved(self, chain: dict[int, str], old_height: int, new_height: int) -> bool:
+    def _may_have_switched_forks(self, chain: dict[int, str], old_height: int, new_height: int) -> bool:
         """Check whether a node that skipped from ``old_height`` to ``new_height`` may have switched forks.
 
         That needs a fork within its known chain. It may then have switched if some node had already reached
@@ -353,21 +361,20 @@ class Ledger:
         )
 
     def _invalidate_ancestors(self, node: str, tip: Point) -> None:
-        """Discard the hashes below a tip from its reporters' current chains, if they disagree on those
-        hashes.
+        """Discard a tip's ancestors from its reporters' current chains, if the reporters disagree on them.
 
         Equal hashes imply equal ancestors. A disagreement means that some nodes had a reorg, but not which
         ones. Such a tip is ``disputed``. ``node`` has just reported it, and is compared with a few earlier
         reporters.
         """
         height, digest = tip
-        reporters = self.reports[height][digest]
+        reporters: Iterable[str] = self.reports[height][digest]
         witnesses = (
             other for other in reporters if other != node and self.chain.get(other, {}).get(height) == digest
         )
         if tip in self.disputed:
-            # The earlier reporters were handled when the tip became disputed. The time 0.0 is not used.
-            reporters = {node: 0.0}
+            # The earlier reporters were handled when the tip became disputed.
+            reporters = (node,)
         elif not any(self._differ(node, other, height) for other in islice(witnesses, WITNESSES)):
             return
         self.disputed.add(tip)
@@ -410,13 +417,16 @@ class Ledger:
 
     def _shorter_branch(self, node: str, rivals: Sequence[str], fork_height: int) -> Depth:
         """Return bounds on the length of the shorter of two branches: the node's and its rivals'."""
-        shorter_tip = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
+        lower_tip_height = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
         ancestor = self._common_height(node, rivals[:WITNESSES], fork_height)
         if EMPTY not in self.chain[node].values():
-            return Depth(max(0, shorter_tip - fork_height + 1), max(0, shorter_tip - ancestor))
+            # The branches split somewhere above their last known common block, at ``fork_height`` at most.
+            return Depth(
+                least=max(0, lower_tip_height - fork_height + 1), most=max(0, lower_tip_height - ancestor)
+            )
         # On a chain with empty slots, count only the slots that have a block.
-        rival = max(rivals, key=self.tip.__getitem__)
-        lengths = [self._blocks_above(other, ancestor, fork_height) for other in (node, rival)]
+        highest_rival = max(rivals, key=self.tip.__getitem__)
+        lengths = [self._blocks_above(other, ancestor, fork_height) for other in (node, highest_rival)]
         return Depth(min(length.least for length in lengths), min(length.most for length in lengths))
 
     def _blocks_above(self, node: str, ancestor: int, fork_height: int) -> Depth:
@@ -425,14 +435,17 @@ class Ledger:
         Blocks reported from ``fork_height`` on certainly belong to the branch. Any height above ``ancestor``
         may, unless it is known to be empty.
         """
-        tip = self.tip[node][0]
+        tip_height, _ = self.tip[node]
         is_empty_by_height = {
-            height: digest == EMPTY for height, digest in self.chain[node].items() if ancestor < height <= tip
+            height: digest == EMPTY
+            for height, digest in self.chain[node].items()
+            if ancestor < height <= tip_height
         }
         min_depth = sum(
             height >= fork_height and not is_empty for height, is_empty in is_empty_by_height.items()
         )
-        return Depth(min_depth, max(min_depth, tip - ancestor - sum(is_empty_by_height.values())))
+        empty_count = sum(is_empty_by_height.values())
+        return Depth(min_depth, max(min_depth, tip_height - ancestor - empty_count))
 
     def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
         """Return the greatest height under ``below`` at which the node shares a block with one of ``others``.
@@ -443,14 +456,10 @@ class Ledger:
         lower_heights = sorted(
             (height for height in latest if height < below and latest[height] != EMPTY), reverse=True
         )
-        return next(
-            (
-                height
-                for height in lower_heights
-                if any(self.latest[other].get(height) == latest[height] for other in others)
-            ),
-            -1,
-        )
+        for height in lower_heights:
+            if any(self.latest[other].get(height) == latest[height] for other in others):
+                return height
+        return -1
 
     def last_common_height(self, a: str, b: str) -> int | None:
         """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""
@@ -515,7 +524,8 @@ class Ledger:
         """
         self.flush()
         advanced_at, previous_height = self.before.get(node, (since, 0))
-        advanced_recently = advanced_at > since and tip[0] - MAX_SKIPPED <= previous_height <= tip[0]
+        tip_height, _ = tip
+        advanced_recently = advanced_at > since and tip_height - MAX_SKIPPED <= previous_height <= tip_height
         return ReportedChain(
             tip, self.chain.get(node, {}), lag, previous_height if advanced_recently else None
         )

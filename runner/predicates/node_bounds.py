@@ -75,7 +75,8 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
         possible = view.possible_fork_depths.get(node, Depth())
         depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
     # Earlier versions did not journal unchanged blocks, which the upper bound needs.
-    return depth if view.memory.has_final_audit else Depth(depth.least, depth.least)
+    journals_unchanged_blocks = view.memory.has_final_audit
+    return depth if journals_unchanged_blocks else Depth(depth.least, depth.least)
 
 
 def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
@@ -95,7 +96,8 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
     if all(_outcome_of(view, bound, possible) is outcome for possible in possible_depths):
         return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
-    return (Observed.PENDING if depth.searching and not view.window_has_closed else Observed.GAP, text), 0.0
+    can_still_narrow = depth.searching and not view.window_has_closed
+    return (Observed.PENDING if can_still_narrow else Observed.GAP, text), 0.0
 
 
 def compared_value(view: View, node: str, bound: Bound) -> Any:
@@ -106,9 +108,13 @@ def compared_value(view: View, node: str, bound: Bound) -> Any:
     value = value_of(view, node, bound.fact)
     if bound.op is not None or isinstance(value, bool):
         return value
+    # A node that lacks only this fact may still be named by the other nodes.
     if value is None and not _reports_anything(view.node(node)):
         return None
-    return False if value == "" else view.names(bound.fact).get(node, value)
+    if value == "":
+        return False
+    is_named_by_node = view.names(bound.fact)  # empty if the fact names no node
+    return is_named_by_node.get(node, value)
 
 
 def _reports_anything(node: NodeView) -> bool:
@@ -124,7 +130,8 @@ def value_of(view: View, node: str, fact: str) -> Any:
     view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
-        return len([restart for restart in memory.restarts.get(node, ()) if restart >= view.zero])
+        timeline_start = view.zero
+        return sum(restarted_at >= timeline_start for restarted_at in memory.restarts.get(node, ()))
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     # The time since the finalized block last changed. A fact in the units of ``head``, such as
@@ -135,18 +142,19 @@ def value_of(view: View, node: str, fact: str) -> Any:
                 return t - memory.series(finalized_fact)[node].unchanged_since()
     if fact == "lag":
         height = view.fact(node, "height")
+        current_top_height, _ = view.top_height
         # An older response is measured against the greatest height at the time of that response.
-        top_height = view.earlier_top_heights.get(node, view.top_height[0])
-        return (
-            max(0, top_height - height)
-            if isinstance(height, int | float) and top_height is not None
-            else None
-        )
+        top_height = view.earlier_top_heights.get(node, current_top_height)
+        if isinstance(height, int | float) and top_height is not None:
+            return max(0, top_height - height)
     return None
 
 
 def comparable(view: View, node: str) -> dict[str, Any]:
-    """Return all of a node's known facts, reported and computed."""
+    """Return all of a node's known facts. A reported value takes precedence over a computed one.
+
+    ``degree`` is not computed here, because it needs a graph.
+    """
     reported = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
     computed = {fact: value_of(view, node, fact) for fact in COMPUTED_FACTS if fact != "degree"}
     return {fact: value for fact, value in (*computed.items(), *reported.items()) if value is not None}

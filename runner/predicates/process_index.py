@@ -65,13 +65,13 @@ class ProcessIndex:
         self.missing_since: dict[str, float] = {}
         """Node → the time from which its wrapper ran without the program."""
         self._hosts: dict[str, str] = {}
-        self._confirmed: set[str] = set()
-        self._link_lost: dict[str, float] = {}
-        self._events_lost: dict[str, float] = {}
+        self._confirmed_watched: set[str] = set()
+        self._link_lost_at: dict[str, float] = {}
+        self._events_lost_since: dict[str, float] = {}
         self._stopped: dict[str, list[tuple[float, float]]] = {}
         self._not_restarted: dict[str, float] = {}
-        self._latest: dict[str, Crash] = {}
-        self._complete = False
+        self._last_crash: dict[str, Crash] = {}
+        self._run_ended = False
 
     def record(self, event: _Event) -> None:
         """Index one journal event about a node's processes (see ``PROCESS_EVENTS``)."""
@@ -81,26 +81,27 @@ class ProcessIndex:
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             self._not_restarted.pop(event["node"], None)
             # The node runs again, so close its open period of being stopped.
-            spans = self._stopped.get(event["node"])
-            if spans and spans[-1][1] == inf:
-                spans[-1] = spans[-1][0], t
+            if spans := self._stopped.get(event["node"]):
+                stopped_at, stopped_until = spans[-1]
+                if stopped_until == inf:
+                    spans[-1] = stopped_at, t
             if "host" in event:
                 self._hosts[event["node"]] = event["host"]
         elif event["event"] == "watched":
-            self._confirmed.update(event["nodes"])
+            self._confirmed_watched.update(event["nodes"])
             self.missing_since = {node: t - float(age) for node, age in event["missing"].items()}
         elif event["event"] == "ambiguous":
             self.ambiguous[event["node"]] = ", ".join(event["containers"])
         elif event["event"] == "link":
-            self._link_lost[event["host"]] = float(event["lost"])
+            self._link_lost_at[event["host"]] = float(event["lost"])
         elif event["event"] == "lost":
             # The host's events are missing from when the link to it was last lost.
-            self._events_lost.setdefault(event["host"], self._link_lost.get(event["host"], 0.0))
+            self._events_lost_since.setdefault(event["host"], self._link_lost_at.get(event["host"], 0.0))
         elif event["event"] == "run":
             self.records_coverage = bool(event.get("watches_processes"))
             self._hosts = {node["name"]: node.get("host") or "" for node in event.get("nodes", ())}
         elif event["event"] == "end":
-            self._complete = True
+            self._run_ended = True
 
     def _exit(self, event: _Exit, t: float) -> None:
         """Record an exit, and classify it as expected, part of the deployment, a suspect or a crash."""
@@ -108,7 +109,8 @@ class ProcessIndex:
         # The node's main process ended, so open a stopped period. Its end is inf until the next start.
         if event["event"] == "exited":
             stopped_spans = self._stopped.setdefault(crash.node, [])
-            if not stopped_spans or stopped_spans[-1][1] != inf:
+            is_already_stopped = stopped_spans and stopped_spans[-1][1] == inf
+            if not is_already_stopped:
                 stopped_spans.append((t, inf))
                 if event.get("expected"):
                     self._not_restarted[crash.node] = t
@@ -118,15 +120,18 @@ class ProcessIndex:
         elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
             self.suspects.append(crash)
         elif not event.get("expected"):
-            previous = self._latest.get(crash.node)
-            self._latest[crash.node] = crash
+            previous = self._last_crash.get(crash.node)
+            self._last_crash[crash.node] = crash
             # A wrapper that exits because its program did is not a second crash.
             program_just_crashed = previous and previous.program and t - previous.t < _SAME_CRASH_S
             if crash.program or not program_just_crashed:
                 self.crashes.append(crash)
 
     def doubt_next_kill(self, node: str, since: float) -> None:
-        """Reclassify the node's first crash from ``since`` on as a suspect if it resembles a stop."""
+        """Reclassify the node's first crash from ``since`` on as a suspect if it resembles a stop.
+
+        A stop command may take effect late. It ends the main process, without a fatal log line (``text``).
+        """
         crash = next(
             (candidate for candidate in self.crashes if candidate.node == node and candidate.t >= since), None
         )
@@ -141,9 +146,9 @@ class ProcessIndex:
         counts only until the link to its host was lost, or not at all (-inf).
         """
         host = self._hosts.get(node, "")
-        if node in self._confirmed or not (self._complete and self.records_coverage):
-            return self._events_lost.get(host, inf)
-        return self._events_lost.get(host, self._link_lost.get(host, -inf))
+        if node in self._confirmed_watched or not (self._run_ended and self.records_coverage):
+            return self._events_lost_since.get(host, inf)
+        return self._events_lost_since.get(host, self._link_lost_at.get(host, -inf))
 
     def awaits_start(self, node: str, t: float) -> bool:
         """Check whether a fault had stopped the node by ``t``, and no later process of it was ever seen."""

@@ -47,7 +47,7 @@ def _rewrite(path: Path) -> Shifts:
     temporary = path.with_name(f".{path.name}.redacted")
     try:
         with temporary.open("xb") as file:
-            bytes_read = 0
+            bytes_read = previous_shift = 0
             for block in _blocks(path):
                 original, redacted = (
                     text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block))
@@ -55,9 +55,10 @@ def _rewrite(path: Path) -> Shifts:
                 ends = zip(_line_ends(original, bytes_read), _line_ends(redacted, file.tell()), strict=False)
                 for old_end, new_end in ends:
                     # Record a line only where the accumulated shift changes.
-                    shift, previous_shift = new_end - old_end, shifts[-1][1] if shifts else 0
+                    shift = new_end - old_end
                     if shift != previous_shift:
                         shifts.append((old_end, shift))
+                        previous_shift = shift
                 bytes_read += len(original)
                 file.write(redacted)
         shutil.copymode(path, temporary)

@@ -75,7 +75,8 @@ def not_checked(spots: Iterable[Entry]) -> list[str]:
     by_remedy: dict[str, list[str]] = {}
     for phrase, remedy in _phrases(spots):
         by_remedy.setdefault(remedy, []).append(phrase)
-    for phrases in by_remedy.values():  # A qualifier at the end would seem to apply to all defects.
+    # Put bare nouns last: a final qualifier such as "after crash" would seem to apply to all defects.
+    for phrases in by_remedy.values():
         phrases.sort(key=lambda phrase: phrase in NOUNS.values())
     return [clean(f"{', '.join(phrases)} ({remedy})") for remedy, phrases in by_remedy.items()]
 
@@ -119,7 +120,8 @@ def _format_periods(periods: Sequence[str]) -> str:
         return ""
     steps_by_phases: dict[str, list[str]] = {}
     for step, step_phases in phases_by_step.items():
-        steps_by_phases.setdefault(" or ".join(sorted(step_phases, reverse=True)), []).append(step)
+        phases_text = " or ".join(sorted(step_phases, reverse=True))  # "during" before "after"
+        steps_by_phases.setdefault(phases_text, []).append(step)
     return ", ".join(f"{phase} {_join_with_or(step_names)}" for phase, step_names in steps_by_phases.items())
 
 

@@ -92,10 +92,8 @@ def _report_errors(
         path = _document_path(raw, detail["loc"])
         is_key = False
         if detail["type"] == "extra_forbidden":
-            message, is_key = (
-                _unknown_key(str(detail["loc"][-1]), _allowed_keys(cls, detail["loc"][:-1]), subject),
-                True,
-            )
+            message = _unknown_key(str(detail["loc"][-1]), _allowed_keys(cls, detail["loc"][:-1]), subject)
+            is_key = True
         elif detail["type"] == "missing":
             parent = _value_at(raw, path)
             # A misspelt key is reported as unknown, so it is not also reported as missing.
@@ -279,7 +277,8 @@ def _tags(cls: type[BaseModel]) -> tuple[Any, ...]:
 def fields_of(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[str, Any, Any, Loc]]:
     """Yield ``(field, value, raw value, path)`` for every field that is set.
 
-    A short form has the path of the model itself.
+    In a short form, ``raw`` is one field's value instead of a mapping. That field is the model's ``short``,
+    or else the only one that is set, and it has the path of the model itself.
     """
     short_field = getattr(type(model), "short", None)
     for name, info in type(model).model_fields.items():

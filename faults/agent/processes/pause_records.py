@@ -28,8 +28,10 @@ class PausedProcesses:
         for pid in pids:
             fields = {"node": node, "pid": pid, "started": start_ticks(pid)}
             existing = records.get(pid)
+            # Another start time means that the PID was reused.
             if existing is None or existing["started"] != fields["started"]:
-                records[pid] = {**fields, "n": self._undo.record_undo(KIND, **fields)}
+                record_number = self._undo.record_undo(KIND, **fields)
+                records[pid] = {**fields, "n": record_number}
 
     def paused_by_agent(self, node: str, process: Member) -> bool:
         """Return whether the agent, rather than another program, stopped the process."""
@@ -39,7 +41,7 @@ class PausedProcesses:
     def resume(self, node: str) -> None:
         """Resume a node's recorded processes, including former members, and close their records."""
         for record in self._records.pop(node, {}).values():
-            # ``n`` is the record's number in the undo log.
+            # ``n`` is the record's number in the undo log, or 0 if the log skips this kind of record.
             if record["n"]:
                 undo(record)
                 self._undo.done(record["n"])

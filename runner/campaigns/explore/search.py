@@ -180,7 +180,7 @@ class Search(TrialRunner):
             self._verified_steps(trial, trial.executed_schedule),
             in_rounds([last_round]),
         )
-        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
+        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._can_plan(variant))
         with closing(self._run_schedules(candidates)) as reruns:
             failure = next((rerun for rerun in reruns if rerun.failed), None)
         if failure is None:
@@ -223,6 +223,7 @@ class Search(TrialRunner):
     def _faults_by_round(self, trial: Trial) -> list[list[FaultVerdict]]:
         """Return the faults of each schedule that a trial ran."""
         names_by_round = [set(map(self.space.name, steps)) for steps in rounds_of(trial.executed_schedule)]
+        # An occurrence of a repeated step is named ``STEP.NUMBER``.
         return [
             [fault for fault in trial.faults if fault.name.partition(".")[0] in names]
             for names in names_by_round
@@ -283,7 +284,8 @@ class Search(TrialRunner):
     def _without_hazards(self, failure: Trial) -> Trial | None:
         """Rerun a failure without its steps beyond the fault model, and return that trial if it fails too.
 
-        If the failure ended its trial, the earlier rounds had passed, unless it was in the workload's data.
+        If the failure ended its trial, only the last round is rerun, because the earlier rounds had passed.
+        A violation in the workload's data (a cause with a request's ``key``) may stem from any round.
         """
         is_data_violation = failure.violation and any(cause.key for cause in failure.violation.causes)
         suspects = (
@@ -347,12 +349,13 @@ class Search(TrialRunner):
         Results are cached in ``_outcomes``, which also counts towards ``MAX_SHRINKING_TRIALS``.
         """
         by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
-        if cached_failure := next(filter(None, map(self._outcomes.get, by_timeline)), None):
-            return cached_failure
+        for timeline in by_timeline:
+            if cached_failure := self._outcomes.get(timeline):
+                return cached_failure
         untried = (
             schedule
             for key, schedule in by_timeline.items()
-            if key not in self._outcomes and self._plan(schedule)[0]
+            if key not in self._outcomes and self._can_plan(schedule)
         )
         within_budget = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
         with closing(self._run_schedules(within_budget)) as trials:
@@ -371,6 +374,10 @@ class Search(TrialRunner):
     def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
         return plan_timeline(self.scenario, self.space.timeline(schedule), self.seed)
 
+    def _can_plan(self, schedule: Schedule) -> bool:
+        plan, _ = self._plan(schedule)
+        return bool(plan)
+
     # -- findings
 
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
@@ -379,6 +386,7 @@ class Search(TrialRunner):
         plan, _ = self._plan(schedule)
         labels = hazards(timeline) + twin_hazards(plan)
         trial = self._failures[schedule]
+        # The empty path is a placeholder: ``_record`` names the file after the finding's rank.
         counterexample = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
@@ -386,7 +394,7 @@ class Search(TrialRunner):
             counterexample,
             symptom=self._symptom(trial),
             run=run,
-            error_line="".join(errors[:1]),
+            error_line=errors[0] if errors else "",
             is_aged=is_aged(trial.schedule),
         )
 

@@ -19,22 +19,22 @@ class NodeChain:
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self.fact = fact
-        self._sources = [query for query in queries if fact in query.definition.observer.points]
-        self.layer = next((query.definition.spec.layer for query in self._sources), "")
-        self._lookups = [query for query in self._sources if query.definition.is_by_height]
+        self._block_queries = [query for query in queries if fact in query.definition.observer.points]
+        self.layer = next((query.definition.spec.layer for query in self._block_queries), "")
+        self._lookups = [query for query in self._block_queries if query.definition.is_by_height]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
         self.reread_lookup = next((query for query in self._lookups if query.definition.on_demand), None)
         """A query by height that is not used for comparing nodes."""
-        self._has_tip_query = any(not query.definition.is_by_height for query in self._sources)
+        self._has_tip_query = any(not query.definition.is_by_height for query in self._block_queries)
         # The head may be reorganised, so its earlier blocks matter only if a predicate compares them.
-        self._anchored = fact in watched.prefixes or fact != "head"
+        self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
         # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
         is_batched = fact in watched.reorgs and self._has_tip_query
-        self._batch = [query for query in self._lookups if is_batched and query.definition.batched]
+        self._batch_lookups = [query for query in self._lookups if is_batched and query.definition.batched]
         self._batches = BlockBatches()
         self._anchors_first = False
         self.slots = EmptySlots()
@@ -44,12 +44,12 @@ class NodeChain:
         """The latest height that the running process reported."""
         self.first_height: int | None = None
         """The first height that the node reported."""
-        self._point: Sequence[Any] | None = None
+        self._latest_block: Sequence[Any] | None = None
 
     def anchor(self, name: str, t: float) -> None:
         """Save the last known block before a fault that starts at ``t``, to read it again later."""
-        if self._anchored and self._point is not None:
-            self.anchors.add(name, (self._point[0], self._point[1]), t)
+        if self._keeps_anchors and self._latest_block is not None:
+            self.anchors.add(name, (self._latest_block[0], self._latest_block[1]), t)
 
     def restarted(self, t: float) -> None:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
@@ -68,7 +68,7 @@ class NodeChain:
         point = facts.get(self.fact)  # [height, hash]
         block_height = None
         if isinstance(point, list):
-            self._point = point
+            self._latest_block = point
             block_height = point[0]
             if self._tracer is not None:
                 self._tracer.saw_tip((block_height, point[1]), t)
@@ -79,14 +79,14 @@ class NodeChain:
             if self.first_height is None:
                 self.first_height = self.tip
             self.slots.saw_tip(self.tip)
-            if self._batch:
+            if self._batch_lookups:
                 self._batches.saw_tip(self.tip)
 
     def _correct_lookups(self) -> None:
         """Add proven empty slots to the blocks that were read by height, and drop blocks above the tip."""
         batch = {
             query.requested_height: query.result(self.fact)
-            for query in self._batch
+            for query in self._batch_lookups
             if query.requested_height is not None
         }
         empty_heights = self._batches.empty_slots(batch) if batch else ()
@@ -97,10 +97,10 @@ class NodeChain:
             if lookup.definition.batched:
                 if lookup.requested_height in empty_heights:
                     points.append([lookup.requested_height, EMPTY])
-            elif (
-                empty_height := self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
-            ) is not None:
-                points.append([empty_height, EMPTY])
+            else:
+                empty_height = self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
+                if empty_height is not None:
+                    points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.new_points[self.fact] = [
                 block for block in points if self.last_height is not None and block[0] <= self.last_height
@@ -117,12 +117,14 @@ class NodeChain:
         that were requested as one batch go to the tracer together.
         """
         confirmed: set[Point] = set()
-        if self._tracer and (batch := [query for query in self._batch if query.requested_height is not None]):
+        if self._tracer and (
+            batch := [query for query in self._batch_lookups if query.requested_height is not None]
+        ):
             points = [point for query in batch for point in query.points(self.fact)]
             confirmed.update(self._tracer.check(points, min(query.sent for query in batch), rereads=True))
-        for query in (
-            query for query in self._sources if query.has_new_response and not query.definition.batched
-        ):
+        for query in self._block_queries:
+            if not query.has_new_response or query.definition.batched:
+                continue
             points = query.points(self.fact)
             confirmed.update(self.anchors.check(points, query.sent))
             confirmed.update(self._tracer.check(points, query.sent) if self._tracer else ())
@@ -146,8 +148,8 @@ class NodeChain:
 
     def next_batch(self) -> list[tuple[QueryState, int]]:
         """Choose the heights to read together, each with its query."""
-        heights = self._batches.next_heights(len(self._batch)) if self._batch else ()
-        return list(zip(self._batch, heights, strict=False))
+        heights = self._batches.next_heights(len(self._batch_lookups)) if self._batch_lookups else ()
+        return list(zip(self._batch_lookups, heights, strict=False))
 
     def idle_height(self) -> int | None:
         """Return the height to request when there is nothing else to read, or None to send no request.

@@ -44,17 +44,17 @@ class Sampler:
             name: NodeRecord(name, initial_states(queries.get(name, ()), interval_s), watched)
             for name in names
         }
-        self._unchained: defaultdict[str, UnchainedHashes] = defaultdict(UnchainedHashes)
+        self._unchained_detectors: defaultdict[str, UnchainedHashes] = defaultdict(UnchainedHashes)
         self._graph: dict[str, Edges] | None = None
         self._raw_sockets: Mapping[str, Any] | None = None
         self._reach: Mapping[str, Any] | None = None
         self._processes: dict[str, str] = {}
         self._start_times: dict[str, float | None] = {}
         self._restarts: dict[str, float] = {}
-        self._replaced: set[str] = set()
+        self._replaced_nodes: set[str] = set()
         """The nodes whose processes were replaced since the previous sample."""
-        self._key_at = float("-inf")
-        self._count = 0
+        self._key_frame_at = float("-inf")
+        self._sample_count = 0
 
     def convert(
         self,
@@ -71,17 +71,17 @@ class Sampler:
         which replaces responsiveness for nodes that are not polled.
         """
         runs = runs or {}
-        self._count += 1
-        is_key_frame = t - self._key_at >= KEY_FRAME_S
+        self._sample_count += 1
+        is_key_frame = t - self._key_frame_at >= KEY_FRAME_S
         if is_key_frame:
-            self._key_at = t
+            self._key_frame_at = t
         start_times = self._note_replaced_processes(sample, t)
         nodes = {}
         for name, record in self.records.items():
             entry = record.entry(sample, t, wall_of, runs.get(name), key=is_key_frame)
             if entry:
                 nodes[name] = entry
-        event: SampleEvent = {"n": self._count, "key": is_key_frame, "nodes": nodes}
+        event: SampleEvent = {"n": self._sample_count, "key": is_key_frame, "nodes": nodes}
         self._add_logged_values(event)
         self._add_unchained_heights(event)
         changed_processes = sample.get("processes") or {}
@@ -91,7 +91,9 @@ class Sampler:
         scanned_at = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if scanned_at is not None and sample["at"] - scanned_at > SCAN_AGE_S:
             event["swept"] = round(t - (sample["at"] - scanned_at), 6)
-        if processes := self._processes if is_key_frame else changed_processes:
+        # A key frame has all process states and start times (``born``); other samples have only changes.
+        processes = self._processes if is_key_frame else changed_processes
+        if processes:
             event["processes"] = dict(processes)
             event["born"] = dict(self._start_times if is_key_frame else start_times)
         return event
@@ -126,7 +128,7 @@ class Sampler:
                 for fact, points in query.new_points.items():
                     # Without a requested height, the response lists the recent blocks.
                     is_block_list = len(points) > 1 and query.requested_height is None
-                    if is_block_list and (differences := self._unchained[fact].check(points)):
+                    if is_block_list and (differences := self._unchained_detectors[fact].check(points)):
                         sample.setdefault("unchained", {}).setdefault(fact, []).extend(differences)
 
     def restarted(self, node: str, t: float) -> None:
@@ -138,11 +140,14 @@ class Sampler:
         """Note the nodes whose process start time (``born``) has moved; return the reported start times."""
         previous_starts = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)
-        self._replaced = {
-            name
-            for name, started_at in start_times.items()
-            if abs((started_at or 0) - (previous_starts.get(name, started_at) or 0)) > SAME_START_S
-        }
+        self._replaced_nodes = set()
+        for name, started_at in start_times.items():
+            if name not in previous_starts:
+                continue
+            # None counts as 0, so that a start time that appears or disappears can be compared too.
+            moved_s = abs((started_at or 0) - (previous_starts[name] or 0))
+            if moved_s > SAME_START_S:
+                self._replaced_nodes.add(name)
         return start_times
 
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
@@ -153,12 +158,14 @@ class Sampler:
         """
         start_times: dict[str, float | None] = {}
         for name, agent_time in (sample.get("born") or {}).items():
-            started_at = start_times[name] = (
-                None if agent_time is None else round(t - (sample["at"] - agent_time), 2)
-            )
-            if started_at is not None and name in self._start_times:
+            if agent_time is None:
+                start_times[name] = None
+                continue
+            process_age_s = sample["at"] - agent_time
+            started_at = start_times[name] = round(t - process_age_s, 2)
+            if name in self._start_times:
                 self.restarted(name, started_at)
-            elif started_at is not None:
+            else:  # remember the first start, so that another report of it does not count as a restart
                 self._restarts[name] = started_at
         self._start_times.update(start_times)
         return start_times
@@ -180,7 +187,8 @@ class Sampler:
             event["reach"] = reach
             self._reach, needs_rebuild = reach, True
         needs_rebuild |= self._update_udp(event, sample, t, is_key_frame)
-        if "unread_s" in sample or "problem" in (self._udp.status or ()):
+        sockets_are_unread = "unread_s" in sample
+        if sockets_are_unread or "problem" in (self._udp.status or ()):
             # The sockets or UDP counters are uncertain, so the graph is unknown: earlier connections are no
             # evidence. The judge excuses short gaps.
             if is_key_frame or self._graph is not None:
@@ -214,12 +222,12 @@ class Sampler:
         udp, passes = self._udp, _reachability_test(self._reach)
         old_edges, old_status = udp.edges, udp.status
         stopped = {name for name, state in self._processes.items() if state != "running"}
-        udp.forget(self._replaced)
+        udp.forget(self._replaced_nodes)
         udp.update(
             t,
             sample.get("udp", {}),
             self._raw_sockets["edges"] if self._raw_sockets else (),
-            lambda a, b: a not in stopped and b not in stopped and passes(a, b, 0),
+            lambda a, b: a not in stopped and b not in stopped and passes(a, b, ack_ms=0),
         )
         if udp.status != old_status or (is_key_frame and old_status):
             event["udp"] = udp.status

@@ -39,17 +39,19 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
             return {}, state.entry
         facts: dict[str, Any] = {}
         for name, text in state.facts.items():
-            if name.startswith(PREFIX) and text:
+            is_peer_list = name.startswith(PREFIX)
+            if is_peer_list and text:
                 peers = [] if state.name == node else text.split()
                 remaining = " ".join(
                     peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node}
                 )
                 if remaining != text:
                     facts[name] = remaining
+        listed_the_node = bool(facts)
         if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
             if state.name == node:
                 facts["peers"] = 0
-            elif facts or state.name in neighbours.get(t, ()):
+            elif listed_the_node or state.name in neighbours.get(t, ()):
                 facts["peers"] = count - 1
         return facts, state.entry
 

@@ -60,8 +60,8 @@ class PeerDirectory:
 
     def __init__(self, nodes: Iterable[NodeInfo]) -> None:
         self._names: set[str] = set()
-        self._ids: dict[str, set[str]] = {}
-        self._owners: dict[IPv4Address | IPv6Address | None, set[str]] = {}
+        self._nodes_by_id: dict[str, set[str]] = {}
+        self._nodes_by_ip: dict[IPv4Address | IPv6Address | None, set[str]] = {}
         self.identified: dict[str, str] = {}
         """Node → the ID that it reported last."""
         for node in nodes:
@@ -71,13 +71,13 @@ class PeerDirectory:
     def add_address(self, node: str, address: str) -> None:
         """Record an IP address of a node."""
         if ip := _ip(address):
-            self._owners.setdefault(ip, set()).add(node)
+            self._nodes_by_ip.setdefault(ip, set()).add(node)
 
     def add_id(self, node: str, reported: str) -> None:
         """Record the IDs or endpoints, separated by spaces, by which a node identifies itself."""
         self.identified[node] = reported
         for entry in map(parse_entry, reported.split()):
-            self._ids.setdefault(entry.id or entry.endpoint, set()).add(node)
+            self._nodes_by_id.setdefault(entry.id or entry.endpoint, set()).add(node)
 
     def resolve(self, text: str, *, ids_complete: bool) -> set[str] | None:
         """Return the node that an entry names, no node for an external peer, or None if that is uncertain.
@@ -85,13 +85,13 @@ class PeerDirectory:
         ``ids_complete`` is whether every running node has reported its ID.
         """
         entry = parse_entry(text)
-        by_id = self._ids.get(entry.id) or self._ids.get(entry.endpoint) or set()
+        by_id = self._nodes_by_id.get(entry.id) or self._nodes_by_id.get(entry.endpoint) or set()
         if entry.ip is None:
             by_host = {entry.host, entry.host.partition(".")[0]} & self._names
         else:
-            by_host = self._owners.get(entry.ip, set())
+            by_host = self._nodes_by_ip.get(entry.ip, set())
         # Prefer the nodes that match both the ID and the host, then the ID, then the host.
-        if candidates := by_id & by_host or by_id or by_host:
+        if candidates := (by_id & by_host) or by_id or by_host:
             return candidates if len(candidates) == 1 else None
         # An unknown address is an external peer, unless it is loopback or unspecified, which any node may
         # use.

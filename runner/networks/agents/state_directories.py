@@ -190,10 +190,9 @@ def run_heal_command(
     except (OSError, subprocess.TimeoutExpired) as error:
         return HealResult(left=(f"{folder} {failure}: {error}",))
     except (ValueError, AttributeError):  # the command printed no valid result
-        last_error_lines = process.stderr.decode(errors="replace").strip().splitlines()[-1:] or [
-            f"code {process.returncode}"
-        ]
-        return HealResult(left=(f"{folder} {failure}: {last_error_lines[0].removeprefix('seatrial: ')}",))
+        error_lines = process.stderr.decode(errors="replace").strip().splitlines()
+        cause = error_lines[-1].removeprefix("seatrial: ") if error_lines else f"code {process.returncode}"
+        return HealResult(left=(f"{folder} {failure}: {cause}",))
 
 
 def parse_heal_result(text: str | bytes) -> HealResult:

@@ -182,6 +182,7 @@ def _tls_context() -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=ca_file, capath=ca_folder)
         variables = "CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
         if certificate:
+            # The empty password keeps OpenSSL from prompting for that of an encrypted key.
             context.load_cert_chain(certificate, key, password="")
     except OSError as error:
         raise InventoryError(f"the PEM files in {variables} cannot be loaded: {error.strerror}") from None

@@ -26,11 +26,12 @@ _MESSAGE_HEADER = struct.Struct("=IH10x")  # nlmsghdr: length, type
 _SOCKET = struct.Struct("=xBxx2s2s16s16s32x")  # inet_diag_msg: state, ports, addresses
 _SOCKET_WITH_INODE = struct.Struct("=xBxx2s2s16s16s28xI")  # the same with the inode
 _ATTRIBUTE = struct.Struct("=HH")
-_ACKED = struct.Struct("=I60xQ")  # tcp_info from tcpi_last_ack_recv (ms) to tcpi_bytes_acked
-_FLOW = struct.Struct("=I60xQQ")  # and tcpi_bytes_received
-_ACKED_OFFSET = 56
-_LOOPBACK, _LOOPBACK6 = 127, bytes(15) + b"\1"
-_MIN_INFO_BYTES = 4 + _ACKED_OFFSET + _FLOW.size
+_MESSAGE_HEADER_BYTES = _MESSAGE_HEADER.size
+_IDLE_AND_ACKED = struct.Struct("=I60xQ")  # tcp_info from tcpi_last_ack_recv (ms) to tcpi_bytes_acked
+_IDLE_ACKED_AND_RECEIVED = struct.Struct("=I60xQQ")  # and tcpi_bytes_received
+_IDLE_OFFSET = 56
+_LOOPBACK_FIRST_BYTE, _LOOPBACK6 = 127, bytes(15) + b"\1"
+_MIN_INFO_BYTES = 4 + _IDLE_OFFSET + _IDLE_ACKED_AND_RECEIVED.size
 _RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 """The receive timeout, as a timeval."""
 
@@ -38,10 +39,11 @@ _RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 def _dump_request(*states: int) -> bytes:
     """Encode a request for the TCP sockets in these states, each with its tcp_info."""
     state_mask = sum(1 << state for state in states)
-    # A netlink header for a 76-byte message, then ``struct inet_diag_req``.
-    return struct.pack("=IHHII", 76, _GETSOCK, _REQUEST_DUMP, 1, 0) + struct.pack(
-        "=BBBB48xII", socket.AF_INET, 0, 0, 1 << (_INFO - 1), state_mask, 0
-    )
+    extension_mask = 1 << (_INFO - 1)
+    # nlmsghdr: message length, type, flags, sequence number, port ID
+    header = struct.pack("=IHHII", 76, _GETSOCK, _REQUEST_DUMP, 1, 0)
+    # inet_diag_req: family, two address lengths, extensions, an empty socket ID, states, tables
+    return header + struct.pack("=BBBB48xII", socket.AF_INET, 0, 0, extension_mask, state_mask, 0)
 
 
 _DUMP_REQUEST = _dump_request(ESTABLISHED, LISTEN)
@@ -100,12 +102,14 @@ def address_ids(nodes: Iterable[WatchedNode]) -> dict[bytes, int]:
     for node in nodes:
         primary_id = node.index << SHIFT
         ids |= dict.fromkeys(_encodings(node.address), primary_id)
+        # Position 0 is the primary address, and the last position (``_UNLISTED``) is reserved.
         for position, address in enumerate(node.others[: _UNLISTED - 1], 1):
             for encoded in _encodings(address):
                 secondary_ids[encoded] = _AMBIGUOUS if encoded in secondary_ids else primary_id + position
-    return {
+    unambiguous_ids = {
         encoded: address_id for encoded, address_id in secondary_ids.items() if address_id != _AMBIGUOUS
-    } | ids
+    }
+    return unambiguous_ids | ids  # primary addresses take precedence
 
 
 _AMBIGUOUS = 1 << 62
@@ -214,7 +218,7 @@ def _parse_endpoints(
             return True
         if kind == _ERROR:
             raise _decode_error(buffer, offset)
-        state, port, peer_port, source, target = unpack_socket(buffer, offset + 16)
+        state, port, peer_port, source, target = unpack_socket(buffer, offset + _MESSAGE_HEADER_BYTES)
         if state == LISTEN:
             listening.add(int.from_bytes(port, "big"))
         else:
@@ -230,14 +234,16 @@ def _parse_endpoints(
             ):
                 info_offset = _find_tcp_info(buffer, offset, size, info_offset)
                 ends[local_id, port, peer_id, peer_port] = (
-                    _ACKED.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET)
+                    _IDLE_AND_ACKED.unpack_from(buffer, offset + info_offset + _IDLE_OFFSET)
                     if info_offset
                     else (0, 0)
                 )
-            elif peer_id is None and target[0] != _LOOPBACK and target != _LOOPBACK6:
+            elif peer_id is None and target[0] != _LOOPBACK_FIRST_BYTE and target != _LOOPBACK6:
                 info_offset = _find_tcp_info(buffer, offset, size, info_offset)
                 if info_offset:
-                    last_ms, acked, received = _FLOW.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET)
+                    last_ms, acked, received = _IDLE_ACKED_AND_RECEIVED.unpack_from(
+                        buffer, offset + info_offset + _IDLE_OFFSET
+                    )
                     unmatched.append(
                         UnmatchedEndpoint(node_index, port, peer_port, last_ms, acked, received, target)
                     )
@@ -265,7 +271,9 @@ def _parse_rows(buffer: bytearray, length: int, socket_rows: list[Row], listenin
         else:
             info_offset = _find_tcp_info(buffer, offset, size, info_offset)
             idle_ms, acked, received = (
-                _FLOW.unpack_from(buffer, offset + info_offset + _ACKED_OFFSET) if info_offset else (0, 0, 0)
+                _IDLE_ACKED_AND_RECEIVED.unpack_from(buffer, offset + info_offset + _IDLE_OFFSET)
+                if info_offset
+                else (0, 0, 0)
             )
             socket_rows.append(Row(source, port, target, peer_port, inode, (idle_ms, acked), received))
         # Messages are aligned to 4 bytes.
@@ -298,5 +306,5 @@ def _find_tcp_info(buffer: bytearray, offset: int, size: int, guess: int) -> int
             return position + 4
         if length < 4:
             break
-        position += length + 3 & ~3
+        position += (length + 3) & ~3
     return 0

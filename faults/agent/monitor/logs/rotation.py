@@ -21,14 +21,14 @@ from faults.agent.monitor.logs.line_matching import Block, Interval, Splitter
 
 _CHUNK = 1 << 16
 _FINGERPRINT = 1 << 10
-_MAX_MARKS = 4096
+_MAX_UNREAD_PARTS = 4096
 _KEPT_FILES = 4
 """Idle rotated files that stay open, because the node may not have reopened its log yet."""
 _IDLE_S = 2.0
 _COPY_AGE_S = 0.25
 """A copy that is older than this at the last poll before a truncation does not account for the lost bytes."""
 _ROTATED = re.compile(r"[-._](\d[-\d._:TZ]*|old|bak|prev)")
-_NEVER = float("inf")
+_END_OF_TIME = float("inf")
 
 Lost = Callable[[Interval, str], None]
 """Called with the time and the cause (``truncated``, ``copied``, ``unreadable``) of a possible loss."""
@@ -70,11 +70,11 @@ class _File:
         length = min(self.offset, _FINGERPRINT)
         self.head, self.tail = os.pread(self.fd, length, 0), os.pread(self.fd, length, self.offset - length)
 
-    def mark(self, written: Interval) -> None:
+    def record_growth(self, written: Interval) -> None:
         """Record that the bytes added since the last poll were written in this interval."""
         if self.status.st_size > self.size:
             # If there are too many unread parts, extend the last one.
-            if len(self.unread_parts) >= _MAX_MARKS:
+            if len(self.unread_parts) >= _MAX_UNREAD_PARTS:
                 _, last_written = self.unread_parts.pop()
                 written = Interval(last_written.start, written.end)
             self.size = self.status.st_size
@@ -94,7 +94,7 @@ class _File:
         except OSError:
             return True
 
-    def continues(self, other: _File) -> bool:
+    def has_bytes_read_from(self, other: _File) -> bool:
         """Return whether this file has the bytes already read from ``other``, as far as it is long enough.
 
         Only two samples are compared: the first bytes (``head``), and the last bytes read (``tail``).
@@ -133,7 +133,7 @@ class NodeLog:
         self._polled_at = self._listed_at = clock()
         self._files: list[_File] = []
         self._current_files: dict[str, tuple[int, int]] = {}
-        self._accounted: dict[str, set[tuple[int, int, int]]] = {}
+        self._handled_versions: dict[str, set[tuple[int, int, int]]] = {}
         """Path → versions of its rotated files that need no reading."""
         self._orphaned_lines: list[Block] = []
 
@@ -144,7 +144,7 @@ class NodeLog:
         reads it without a known write time, and any other value reads it as written now.
         """
         self.path, self.found = path, False
-        self._current_files, self._accounted = {}, {}
+        self._current_files, self._handled_versions = {}, {}
         started_at = self._clock()
         names = container_logs.files(path) if path else []
         for name in names:
@@ -154,7 +154,7 @@ class NodeLog:
                 if file and existing == "end":
                     file.skip()
                 elif file:
-                    file.mark(Interval(0.0 if existing == "undated" else started_at, self._clock()))
+                    file.record_growth(Interval(0.0 if existing == "undated" else started_at, self._clock()))
 
     def poll(self) -> None:
         """Record the size of every file, and detect rotation."""
@@ -186,12 +186,11 @@ class NodeLog:
         if file.settled:
             return
         written = Interval(self._polled_at, self._clock())
-        # The file was truncated if it has shrunk, or no longer has the bytes that were read from it.
-        truncated = file.status.st_size < file.size or not file.continues(file)
+        truncated = file.status.st_size < file.size or not file.has_bytes_read_from(file)
         # An empty file that was modified has been written and emptied, unless a truncation is just ending.
         was_emptied = was_settled and file.status.st_size == 0
         self._recover(file, written, truncated=truncated or was_emptied)
-        file.mark(written)
+        file.record_growth(written)
 
     def _recover(self, file: _File, written: Interval, *, truncated: bool) -> None:
         """Handle a copytruncate rotation: continue in the copy, and read the original from its start.
@@ -205,7 +204,7 @@ class NodeLog:
         unread_since = file.unread_since if file.unread_parts else written.start
         unread_interval = Interval(unread_since, written.end)
         if copy is None:
-            self._orphaned_lines += file.splitter.flush(_NEVER)
+            self._orphaned_lines += file.splitter.flush(_END_OF_TIME)
             self._report_loss(unread_interval, "truncated")
         else:
             copy_size = copy.status.st_size
@@ -227,7 +226,7 @@ class NodeLog:
             if min(part_end, copy.status.st_size) > copy.size:
                 copy.size = min(part_end, copy.status.st_size)
                 copy.unread_parts.append((copy.size, part_written))
-        self._accounted[file.path].add(_version(copy.status))
+        self._handled_versions[file.path].add(_version(copy.status))
         copy.path = ""  # closed once it is read: the next rotation may overwrite it
         self._files.insert(self._files.index(file), copy)
         if any(status.st_mtime_ns >= copy.status.st_mtime_ns for _, status in self._new_siblings(file.path)):
@@ -247,7 +246,9 @@ class NodeLog:
                 continue
             # A log of identical lines can regrow to look untouched; only its copy shows the truncation.
             unread = os.pread(copy.fd, _CHUNK, file.offset)
-            if copy.continues(file) and (truncated or unread != os.pread(file.fd, len(unread), file.offset)):
+            if copy.has_bytes_read_from(file) and (
+                truncated or unread != os.pread(file.fd, len(unread), file.offset)
+            ):
                 return copy
             os.close(copy.fd)
         return None
@@ -261,7 +262,7 @@ class NodeLog:
             for path in (*(sibling for sibling, _ in self._new_siblings(name)), name):
                 if file := self._open(path):
                     file.path = name
-                    file.mark(Interval(self._listed_at, self._clock()))
+                    file.record_growth(Interval(self._listed_at, self._clock()))
 
     def _open(self, name: str) -> _File | None:
         """Open a regular file, unless it is already open under any name."""
@@ -279,14 +280,15 @@ class NodeLog:
         """List the rotated files of a path that appeared since it was first seen, oldest first."""
         siblings = [(name, status) for name, status in _siblings(path) if name not in self._reserved]
         versions = {_version(status) for _, status in siblings}
-        # Accounted versions need no reading: at first all existing ones, later also those that were read.
+        # Handled versions need no reading: at first all existing ones, later also those that were read.
         # Versions that no longer exist are forgotten.
-        accounted = self._accounted[path] = self._accounted.get(path, versions) & versions
+        handled = self._handled_versions.get(path, versions) & versions
+        self._handled_versions[path] = handled
         open_files = {_identity(file.status) for file in self._files if file.path}
         new = [
             (sibling_name, sibling_status)
             for sibling_name, sibling_status in siblings
-            if _version(sibling_status) not in accounted and _identity(sibling_status) not in open_files
+            if _version(sibling_status) not in handled and _identity(sibling_status) not in open_files
         ]
         return sorted(new, key=lambda sibling: sibling[1].st_mtime_ns)
 
@@ -308,8 +310,8 @@ class NodeLog:
 
     def _close(self, file: _File) -> None:
         """Close a file, keeping its unfinished last lines to be searched later."""
-        self._orphaned_lines += file.splitter.flush(_NEVER)
-        self._accounted.get(file.path, set()).add(_version(file.status))
+        self._orphaned_lines += file.splitter.flush(_END_OF_TIME)
+        self._handled_versions.get(file.path, set()).add(_version(file.status))
         self._files.remove(file)
         os.close(file.fd)
 
@@ -340,7 +342,7 @@ class NodeLog:
                 file.status = os.fstat(file.fd)
                 written = Interval(self._polled_at, self._clock())
                 self._recover(file, written, truncated=True)
-                file.mark(written)
+                file.record_growth(written)
                 return
         except OSError:
             self._fail(file)
@@ -387,7 +389,7 @@ def _siblings(path: str) -> Iterator[tuple[str, os.stat_result]]:
         names = _list_folder(folder or ".", os.stat(folder or ".").st_mtime_ns)
     except OSError:
         return
-    # The names are sorted, so those with the prefix form one slice.
+    # The names are sorted, so those with the prefix form one slice. "~" sorts after any rotation suffix.
     for name in names[bisect_left(names, base) : bisect_left(names, base + "~")]:
         if _is_rotated(name, base):
             with contextlib.suppress(OSError):

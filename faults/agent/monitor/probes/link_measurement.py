@@ -45,6 +45,9 @@ _TRAIN_PACKETS = 40
 _SILENT_S = 0.25  # idle time after which a train is considered complete
 _MAX_TOTAL_BIT_S = 60e6  # total bit/s of concurrent trains
 _MAX_TRAIN_BIT_S = 300e6  # maximum bit/s of one train
+_SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
+_BURST_PAUSE_S = 0.002
+_STALL_MARGIN_S = 0.005  # delays read this soon after a stall are discarded too
 _NO_CHECK = 11  # SO_NO_CHECK
 _NO_CHECK6 = (101, 102)  # UDP_NO_CHECK6_TX, UDP_NO_CHECK6_RX
 
@@ -142,7 +145,7 @@ class _Measurement:
         self._stalls: list[tuple[float, float]] = []
         self._socks: dict[str, socket.socket] = {}
         self._overhead = _HEADER_BYTES[socket.AF_INET]  # IP and UDP headers; raised if a node uses IPv6
-        self._size = _DEFAULT_PAYLOAD_BYTES
+        self._stream_payload_bytes = _DEFAULT_PAYLOAD_BYTES
         try:
             for name in sorted(self.names):
                 self._socks[name] = self._open(nodes, name)
@@ -162,10 +165,9 @@ class _Measurement:
                 sock.setsockopt(socket.IPPROTO_UDP, option, 1)
         else:
             sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
-        # SO_RCVBUFFORCE, SO_SNDBUFFORCE
         for privileged_option, ordinary_option in (
-            (33, socket.SO_RCVBUF),
-            (32, socket.SO_SNDBUF),
+            (_SO_RCVBUFFORCE, socket.SO_RCVBUF),
+            (_SO_SNDBUFFORCE, socket.SO_SNDBUF),
         ):
             try:
                 sock.setsockopt(socket.SOL_SOCKET, privileged_option, _BUFFER)
@@ -216,7 +218,7 @@ class _Measurement:
         wake_at, position = start, 0
         while position < len(schedule):
             yield wake_at
-            self._stall_since(wake_at)  # records a late wake-up
+            self._record_stall(wake_at)
             slice_end = monotonic() + SLICE_S
             while position < len(schedule) and schedule[position][0] <= (now := monotonic()):
                 due, index, number = schedule[position]
@@ -235,15 +237,15 @@ class _Measurement:
             budget_bytes = rate * _STREAM_FRACTION * duration_s / 8
             # First shrink the packets, down to the minimum size ``LEAST``. Then send fewer of them.
             fitting_payload_bytes = budget_bytes / count - self._overhead
-            self._size = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)))
-            count = max(1, min(count, int(budget_bytes / (self._size + self._overhead))))
+            self._stream_payload_bytes = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)))
+            count = max(1, min(count, int(budget_bytes / (self._stream_payload_bytes + self._overhead))))
         return count, duration_s
 
     def _send(self, flow: Flow, sequence: int) -> None:
         """Send one packet of the steady stream. Count it as unsent if local overload prevents that."""
         header = HEAD.pack(self._stream_id, flow.index, sequence, monotonic())
         try:
-            self._socks[flow.a].sendto(packet(header, self._size), self._addresses[flow.b])
+            self._socks[flow.a].sendto(packet(header, self._stream_payload_bytes), self._addresses[flow.b])
         except OSError as error:
             if error.errno in OURS:  # the errors of local overload
                 flow.unsent += 1
@@ -259,9 +261,9 @@ class _Measurement:
         while (now := monotonic()) < deadline and not is_done(now):
             wake_at = min(now + _TICK_S, deadline)
             yield wake_at
-            deadline += self._stall_since(wake_at)
+            deadline += self._record_stall(wake_at)
 
-    def _stall_since(self, wake_at: float) -> float:
+    def _record_stall(self, wake_at: float) -> float:
         """Return by how many seconds the wake-up due at ``wake_at`` is late, or 0 if that is negligible.
 
         Record such a stall, so that delays read during it or just after it are discarded. Raises Refused if
@@ -272,7 +274,7 @@ class _Measurement:
         now = monotonic()
         if now - wake_at <= _STALL_S:
             return 0.0
-        self._stalls.append((wake_at, now + 0.005))
+        self._stalls.append((wake_at, now + _STALL_MARGIN_S))
         return now - wake_at
 
     # -- trains
@@ -305,11 +307,12 @@ class _Measurement:
         while now < start + duration_s:
             slice_end = now + SLICE_S
             for flow in flows:
-                due_count = int((now - start + _TICK_S) * packets_per_s) - sent_counts[flow.index]
+                due_by_next_tick = int((now - start + _TICK_S) * packets_per_s)
+                due_count = due_by_next_tick - sent_counts[flow.index]
                 sent_counts[flow.index] += self._burst(flow, packets[flow.index], due_count, slice_end)
-            wake_at = monotonic() + 0.002
+            wake_at = monotonic() + _BURST_PAUSE_S
             yield wake_at
-            self._stall_since(wake_at)
+            self._record_stall(wake_at)
             now = monotonic()
         for flow in flows:
             flow.offered = sent_counts[flow.index] * packet_bits / (now - start)

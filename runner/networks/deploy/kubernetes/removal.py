@@ -43,14 +43,19 @@ def remove(name: str, record: Mapping[str, Any]) -> None:
 
 
 def remove_job(cluster: Cluster, agents: str, name: str, within_s: float) -> None:
-    """Delete an in-cluster Job, and the namespaces that its lost pods left. Raises NetworkError."""
+    """Delete an in-cluster Job, and the namespaces that its lost pods left. Raises NetworkError.
+
+    ``agents`` is the agents' namespace, in which the Job runs.
+    """
 
     def pending() -> str:
-        return f"Job {name} still has pods" if cluster.list(PODS, agents, f"{job.LABEL}={name}")[0] else ""
+        pods, _ = cluster.list(PODS, agents, f"{job.LABEL}={name}")
+        return f"Job {name} still has pods" if pods else ""
 
     job.RunnerJob(cluster, agents, name).delete()
     try:
         Namespace(cluster, agents, within_s).wait(pending)  # a running pod could create another namespace
     finally:
-        for namespace in cluster.list(NAMESPACES, labels=f"{JOB_LABEL}={name}")[0]:
+        namespaces, _ = cluster.list(NAMESPACES, labels=f"{JOB_LABEL}={name}")
+        for namespace in namespaces:
             Namespace(cluster, namespace["metadata"]["name"], within_s).remove(agents)
