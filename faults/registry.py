@@ -116,6 +116,7 @@ class LazyRegistry(Mapping[str, Class]):
         for module in self._declaring.get(name, ()):
             import_module(module)
         # With ``literal``, the class headers list every name, so importing more modules would find nothing.
+        # The exception is an empty ``_declaring``, which can mean that the sources are unreadable.
         if name not in self._known and not (self._literal and self._declaring):
             self._import_all()
         return self._known[name]

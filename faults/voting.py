@@ -116,6 +116,7 @@ class Voting:
         layer, consensus = participants.layer, participants.consensus
         for running in participants.split(self._running):
             clients, running_layers = participants.clients(running[0]), set(map(layer, running))
+            # A participant with consensus clients is linked only through those.
             if consensus and consensus in map(layer, clients):
                 link_ends = [name for name in running if layer(name) == consensus]
             else:  # a stopped layer still counts, or its participant would bridge a cut of that layer

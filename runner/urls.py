@@ -12,7 +12,7 @@ def split_url(text: str) -> SplitResult:
     """
     try:
         url = urlsplit(text)
-        if url.port != 0:
+        if url.port != 0:  # None without a port; raises ValueError if non-numeric or out of range
             return url
     except ValueError:  # its message may quote a credential
         pass

@@ -21,7 +21,7 @@ import sys
 
 USAGE, FORBIDDEN, BROKEN = 64, 69, 70
 _USAGE = "usage: [--state DIR] | attach --state DIR --run ID [--owner TEXT] | heal --state DIR [--within DIR]"
-_COMMANDS = {"lab": set[str](), "attach": {"--state", "--run"}, "heal": {"--state"}}
+_REQUIRED_OPTIONS = {"lab": set[str](), "attach": {"--state", "--run"}, "heal": {"--state"}}
 
 
 def _set_import_path() -> None:
@@ -52,8 +52,7 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
         raise ValueError
     options = dict(zip(arguments[::2], arguments[1::2]))
     unknown = options.keys() - {"--state", "--run", "--owner", "--within"}
-    # ``_COMMANDS`` maps each command to its required options.
-    if command not in _COMMANDS or unknown or not _COMMANDS[command] <= options.keys():
+    if command not in _REQUIRED_OPTIONS or unknown or not _REQUIRED_OPTIONS[command] <= options.keys():
         raise ValueError
     return command, options
 

@@ -32,7 +32,9 @@ class ChartPins:
     def __init__(self, resumed: Path | None = None) -> None:
         self._versions: dict[tuple[str, str], str] = {}
         """(chart, requested version) → version."""
-        self._is_fixed = resumed is not None and any((resumed / trial_records.FOLDER).glob("*.json"))
+        self._have_trials_started = resumed is not None and any(
+            (resumed / trial_records.FOLDER).glob("*.json")
+        )
         """Whether trials have started. Those of an earlier release of Seatrial had no pins."""
         if resumed is not None and (file := resumed / FILE).exists():
             try:
@@ -49,7 +51,7 @@ class ChartPins:
     def apply(self, gate: Gate, campaign: Path, scenarios: Mapping[str, Scenario] | None = None) -> Gate:
         """Return the gate with its Helm chart versions pinned. ``scenarios`` is None for a sweep.
 
-        The pins are written to the ``campaign`` folder, unless trials have already started (``_is_fixed``).
+        The pins are written to the ``campaign`` folder, unless trials have already started.
         """
         if scenarios is None and not _deploys_chart(gate.series[0]):
             return gate  # a sweep may have thousands of series, all of one scenario
@@ -61,7 +63,7 @@ class ChartPins:
                 {"chart": chart, "requested": requested, "version": version}
                 for (chart, requested), version in self._versions.items()
             ]
-            if rows and not self._is_fixed:
+            if rows and not self._have_trials_started:
                 RunDirectory(campaign).write(campaign / FILE, json.dumps(rows, indent=2) + "\n")
         except (NetworkError, DirectoryError) as error:
             raise SetupError(f"cannot pin the chart's version: {error}") from None
@@ -86,8 +88,8 @@ class ChartPins:
         is_exact = (
             is_local(chart, Path(folder)) or _HAS_VERSION.fullmatch(chart) or _EXACT.fullmatch(requested)
         )
-        # Look up the current version only once, and never after trials have started (``_is_fixed``).
-        if key not in self._versions and not (is_exact or self._is_fixed):
+        # Look up the current version only once, and never after trials have started.
+        if key not in self._versions and not (is_exact or self._have_trials_started):
             self._versions[key] = Helm(deploy.within.seconds()).chart_metadata(chart, requested)["version"]
         return self._versions.get(key, "")
 

@@ -169,9 +169,9 @@ class Triggers:
         gives them on the run clock.
         """
         if step.at is not None and start_s > due_s + REDRAW_S:
-            zero = self._clock.zero or 0.0
-            is_protocol = step.at.anchor in ("next", "nth")
-            due, start = zero + due_s, zero + start_s
+            timeline_origin = self._clock.zero or 0.0
+            is_protocol = step.at.anchor in ("next", "nth")  # timed by a protocol boundary, such as an epoch
+            due, start = timeline_origin + due_s, timeline_origin + start_s
             emit(self._write, PostponedEvent, step=step.name, due=due, start=start, protocol_time=is_protocol)
 
     def _announce(self, action: str, reason: str, now: float) -> None:

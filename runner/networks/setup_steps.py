@@ -51,19 +51,19 @@ class SetupRunner:
         values: Callable[[], Values],
         choose: Callable[[Targets], Sequence[str]],
     ) -> None:
-        self._network, self._base, self._run, self._link, self._env = network, base, run, link, env
+        self._network, self._base, self._run_folder, self._link, self._env = network, base, run, link, env
         self._values, self._choose = values, choose
         self._late_nodes = {name for group in network.groups if group.waits for name in group.members}
-        self._saved: dict[str, dict[str, str]] = {
+        self._variables_by_node: dict[str, dict[str, str]] = {
             name: {} for group in network.groups for name in group.members
         }
-        self._shared: dict[str, str] = {}
+        self._shared_variables: dict[str, str] = {}
         self.kept: dict[str, str] = {}
         """Node → the snapshot of its data directory before the first start, restored after a wipe."""
 
     def saved(self, node: str) -> dict[str, str]:
         """Return the variables stored by ``save`` that a node's commands can use, and ``$run``."""
-        return {"run": str(self._run), **self._shared, **self._saved[node]}
+        return {"run": str(self._run_folder), **self._shared_variables, **self._variables_by_node[node]}
 
     def before_start(self, meanwhile: Meanwhile) -> None:
         """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownVariable."""
@@ -76,9 +76,9 @@ class SetupRunner:
 
         Running set-up again instead could generate different keys. ``kept`` records each copy's path.
         """
-        data, snapshots = self._run / "data", self._run / SNAPSHOT_DIRECTORY
-        # ``_saved`` has every node. Each copy runs in a thread, so that ``meanwhile`` is still called.
-        with_data = [name for name in self._saved if any((data / name).iterdir())]
+        data, snapshots = self._run_folder / "data", self._run_folder / SNAPSHOT_DIRECTORY
+        # Each copy runs in a thread, so that ``meanwhile`` is still called.
+        with_data = [name for name in self._variables_by_node if any((data / name).iterdir())]
         with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
             for name in with_data:
                 copying = pool.submit(copy, str(data / name), str(snapshots / name))
@@ -120,7 +120,7 @@ class SetupRunner:
         """Run a step's copy or command for each node (None: no node), and store output for ``save``."""
         for name in nodes:
             all_values = self._values()
-            values = all_values[name] if name else {"run": str(self._run), **self._shared}
+            values = all_values[name] if name else {"run": str(self._run_folder), **self._shared_variables}
             if step.copy_ is not None:
                 source, target = (
                     command_variables.substitute(path or "", values, all_values)
@@ -132,7 +132,7 @@ class SetupRunner:
                 step, name, command_variables.substitute_all(step.run or (), values, all_values), meanwhile
             )
             if step.save:
-                saved_variables = self._saved[name] if name else self._shared
+                saved_variables = self._variables_by_node[name] if name else self._shared_variables
                 saved_variables[step.save] = output
 
     def _command(self, step: Setup, name: str | None, argv: Sequence[str], meanwhile: Meanwhile) -> str:
@@ -141,7 +141,7 @@ class SetupRunner:
         Raises NetworkError with the command's last line of output, or LinkError.
         """
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
-        log = self._run / "logs" / "setup.log"
+        log = self._run_folder / "logs" / "setup.log"
         deadline = time.monotonic() + limit_s
         command = f"set-up command '{' '.join(argv)}'" + (f" of {name}" if name else "")
         failure = ""
@@ -168,7 +168,7 @@ class SetupRunner:
         self, name: str | None, argv: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
         """Run a command once, with its errors in ``log``; return its exit ``code`` and stdout (``out``)."""
-        env = self._env if name is None else {**self._env, "HOME": str(self._run / "data" / name)}
+        env = self._env if name is None else {**self._env, "HOME": str(self._run_folder / "data" / name)}
         reply: Mapping[str, Any] = self._link.request(
             "command",
             argv=argv,

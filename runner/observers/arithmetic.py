@@ -121,7 +121,9 @@ def _mask_nested(text: str) -> str:
     """Replace each character inside quotes and brackets with ``_``."""
     masked, depth = [], 0
     for character in _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), text):
-        depth -= character in ")]}"
+        if character in ")]}":
+            depth -= 1
         masked.append("_" if depth else character)
-        depth += character in "([{"
+        if character in "([{":
+            depth += 1
     return "".join(masked)

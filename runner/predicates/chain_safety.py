@@ -137,7 +137,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
     def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
         """Compare the nodes' chain tips, allowing them to be ``lag`` heights apart."""
         memory = view.memory
-        has_own_height = self.per is None or self.fact in memory.ledgers  # a point has its own height
+        # A fact that is not a point is paired with the counter ``per``, which serves as its height.
+        has_own_height = self.per is None or self.fact in memory.ledgers
         ledger = (
             memory.ledgers.get(self.fact, Ledger())
             if has_own_height
@@ -283,6 +284,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         last_shared_height, unshared_heights = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
         parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
+        # The greatest height that each target reported.
         top_heights = sorted(
             max(last_shared_height.get(target, 0), *unshared_heights.get(target, ()), 0)
             for target in targets & ledger.latest.keys()
@@ -294,10 +296,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                 if node not in last_shared_height:
                     return text
                 # Only heights up to the second highest top can have been reported by another node.
-                if (
-                    sum(height <= top_heights[-2] for height in unshared_heights.get(node, ()))
-                    > MAX_UNSHARED_HEIGHTS
-                ):
+                unshared_count = sum(height <= top_heights[-2] for height in unshared_heights.get(node, ()))
+                if unshared_count > MAX_UNSHARED_HEIGHTS:
                     return f"{text} since height {last_shared_height[node]}"
             branch = branches.get(node)
             if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
@@ -351,7 +351,7 @@ def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, 
             for digest, reporters in ledger.reports[height].items()
         }
         by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
-        if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
+        if len(by_hash) > 1 and any(not targets.isdisjoint(nodes) for nodes in by_hash.values()):
             conflicts[height] = by_hash
     return conflicts
 
@@ -364,7 +364,10 @@ def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str
 def _describe_sides(
     ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]
 ) -> list[str]:
-    """Describe who reported which hash at a height. A node that replaced its block is named only once."""
+    """Describe who reported which hash at a height. A node that replaced its block is named only once.
+
+    ``ranked`` lists (hash, nodes), largest side first. ``times`` maps hash → node → time of the report.
+    """
     digests_by_node: dict[str, list[str]] = {}
     for digest, members in ranked:
         for node in members:
@@ -373,11 +376,13 @@ def _describe_sides(
     for node, node_digests in digests_by_node.items():
         in_order = sorted((times[digest][node], digest) for digest in node_digests)
         nodes_by_hash_sequence.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+    leading_hashes = [digest for digest, _ in ranked[:3]]  # abbreviations show where they differ from these
     parts = []
+    # The nodes that replaced their block, and so have several hashes, come last.
     for digests, members in sorted(nodes_by_hash_sequence.items(), key=lambda side: len(side[0]) > 1):
         present_verb = "has" if len(members) == 1 else "have"
         verb = "had" if len(digests) > 1 else present_verb
-        hash_texts = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)
+        hash_texts = ", then ".join(short(digest, leading_hashes) for digest in digests)
         parts.append(f"{names(members, 5)} {verb} {hash_texts}")
     return parts
 
@@ -427,6 +432,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         ]
         decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
         decreased_nodes = {decrease.node for decrease in view.memory.decreases.get(self.fact, ())}
+        # If nodes differed at a height but share a later block, some of them replaced a block unobserved.
         for node, height in rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ():
             if node in nodes:
                 text = f"may have replaced its block at height {height}, where nodes on its chain had another"
@@ -457,9 +463,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             for t, value in zip(series.times, series.values, strict=True)
             if t < decrease.t and value is not None
         )
-        return lost_only_unstored(
-            view, self.fact, decrease.node, max(earlier_times, default=decrease.t), decrease.t
-        )
+        previous_value_at = max(earlier_times, default=decrease.t)
+        return lost_only_unstored(view, self.fact, decrease.node, since=previous_value_at, t=decrease.t)
 
 
 class FreshFinal(NodePredicate, name="fresh_final"):
@@ -519,9 +524,10 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         It fails if its finalized block is certainly old. Otherwise the result is a gap.
         """
         heads, finalized_ledger = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
-        was_reported_as_head = node in finalized_ledger.tip and any(
-            finalized_ledger.tip[node][1] in hashes for hashes in heads.reports.values()
-        )
+        was_reported_as_head = False
+        if node in finalized_ledger.tip:
+            _, finalized_hash = finalized_ledger.tip[node]
+            was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
         finalized_before = view.memory.highest((self.fact,), view.since)
         if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
             return Observed.MISMATCH, f"{self.fact} is at {finalized:g}, a block from before the window"

@@ -48,7 +48,7 @@ def components(edges: Edges, nodes: tuple[str, ...]) -> Components:
     if len(nodes) >= LARGE:
         import rustworkx as rx
 
-        parts = rx.connected_components(_compiled(edges, nodes))
+        parts = rx.connected_components(_rustworkx_graph(edges, nodes))
         return tuple(
             sorted((frozenset(map(nodes.__getitem__, part)) for part in parts), key=len, reverse=True)
         )
@@ -79,7 +79,7 @@ def reach_components(reach: Reach, nodes: tuple[str, ...]) -> Components:
     return tuple(NetworkModel(nodes, rules=rules).components(among=nodes))
 
 
-def _compiled(edges: Edges, nodes: tuple[str, ...]) -> rx.PyGraph[None, None]:
+def _rustworkx_graph(edges: Edges, nodes: tuple[str, ...]) -> rx.PyGraph[None, None]:
     """Build the rustworkx subgraph induced by ``nodes``, with their positions as indexes."""
     import rustworkx as rx
 
@@ -101,7 +101,7 @@ def cut_vertices(edges: Edges, nodes: tuple[str, ...]) -> frozenset[str]:
     """Return the articulation points: the nodes whose loss splits their component."""
     import rustworkx as rx
 
-    return frozenset(nodes[i] for i in rx.articulation_points(_compiled(edges, nodes)))
+    return frozenset(nodes[i] for i in rx.articulation_points(_rustworkx_graph(edges, nodes)))
 
 
 @lru_cache(maxsize=16)

@@ -80,7 +80,7 @@ class NodeClocks:
         skew: Mapping[str, Any] = {}
         for change in self._changes:
             if change.at <= end and (new := change.skews.get(node, {})) != skew:
-                if change.done >= start:
+                if change.done >= start:  # the change lasted from ``at`` to ``done``, overlapping the period
                     return None
                 skew = new
         return ClockCondition.read(skew)

@@ -31,13 +31,14 @@ class Share:
             "any": 1,
             "at most": 0,
             "most": total // 2 + 1,
-            "percent": math.ceil(total * self.value / 100 - 1e-9),
+            "percent": math.ceil(total * self.value / 100 - 1e-9),  # a rounding error must not add a node
         }
         return required.get(self.kind, int(self.value))
 
     def latest(self, times: Mapping[str, float]) -> float | None:
         """Return the greatest time that the required number of nodes reach or exceed.
 
+        This combines the times up to which each node's progress is confirmed into one time for the share.
         Return None if the share requires no node, or more nodes than there are.
         """
         needed = self.least(len(times))

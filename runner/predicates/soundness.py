@@ -59,7 +59,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         causes=evidence.causes,
         measured_from=evidence.measured_from,
     )
-    return _despite_lost_host(finding, view, needs) if view.now.lost else finding
+    return _allowing_for_lost_host(finding, view, needs) if view.now.lost else finding
 
 
 def coverage_gap(evidence: Evidence) -> Gap | None:
@@ -67,10 +67,12 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
     if evidence.gaps:
         return evidence.gaps[0]
     for coverage in evidence.coverage:
+        # By default, all required items must be examined, and at least one.
         minimum = max(1, coverage.required or 0) if coverage.minimum is None else coverage.minimum
         if coverage.examined < minimum:
             return coverage.gap or replace(NOTHING_EXAMINED, text=f"only {coverage}")
-    return None if evidence.nodes or any(count.examined for count in evidence.coverage) else NOTHING_EXAMINED
+    examined_anything = evidence.nodes or any(coverage.examined for coverage in evidence.coverage)
+    return None if examined_anything else NOTHING_EXAMINED
 
 
 def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
@@ -166,8 +168,8 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     matching = counts[Observed.MATCH]
     examined = matching + counts[Observed.MISMATCH]
     possible_answers = possible_results(share, matching, total - examined, total)
-    # Two possible results mean that the unobserved nodes decide.
-    if len(possible_answers) == 2 or not examined:
+    depends_on_unobserved = len(possible_answers) == 2
+    if depends_on_unobserved or not examined:
         finding = _undecided(evidence, nodes, counts)
         finding = finding._replace(
             silent_since=_blocking_silence(share, counts, silent, negated=view.negated)
@@ -196,7 +198,8 @@ def _decided(
     if holds:
         counted = "" if share.kind in ("all", "any") else f" at {matching} of {len(nodes)}"
         return Finding(Answer.HELD, evidence.summary + counted)
-    blamed = Observed.MATCH if share.is_capped and matching > share.value else Observed.MISMATCH
+    too_many_match = share.is_capped and matching > share.value
+    blamed = Observed.MATCH if too_many_match else Observed.MISMATCH
     reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is blamed})
     if share.kind != "all":
         reason = f"{matching} of {len(nodes)} comply, {share} wanted" + (f": {reason}" if reason else "")
@@ -205,7 +208,7 @@ def _decided(
 
 def _undecided(evidence: Evidence, nodes: Mapping[str, NodeEvidence], counts: Counter[Observed]) -> Finding:
     """Return an unknown result, explained by silent nodes first, then by gaps, then by pending nodes."""
-    cause = next(kind for kind in _REMEDIES if counts[kind])
+    cause = next(kind for kind in (Observed.SILENT, Observed.GAP, Observed.PENDING) if counts[kind])
     reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is cause})
     remedy = evidence.remedy if evidence.remedy and cause is Observed.GAP else _REMEDIES[cause]
     early = cause is Observed.PENDING
@@ -243,7 +246,7 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
     )
 
 
-def _despite_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
+def _allowing_for_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
     """Make a result unknown if a lost host or failed command would produce it even on a correct network.
 
     That applies to the result that idle nodes produce, and to any result that rests on silent nodes.

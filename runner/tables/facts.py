@@ -79,20 +79,20 @@ def fact_table(
 
     A node that did not respond has no values, rather than its previous ones.
     """
-    table, states, zero = FactTable(), _States(()), 0.0
+    table, states, timeline_origin = FactTable(), _States(()), 0.0
     for event in events:
         if event["event"] == "sample":
             states.apply(event)
             table.times_s.append(event["t"])
             table.codes.extend(states.current.values())
         elif event["event"] == "steady":
-            zero = event["zero"]
+            timeline_origin = event["zero"]
         elif event["event"] == "run":
             names = [node["name"] for node in event.get("nodes", ())]
             require_known("node", nodes, names)
             states = _States(nodes or names)
     table.nodes = list(states.current)
-    table.times_s = [round(t - zero, 3) for t in table.times_s]
+    table.times_s = [round(t - timeline_origin, 3) for t in table.times_s]
     reported = [
         state if responds else {} for state, responds in zip(states.facts, states.responds, strict=True)
     ]

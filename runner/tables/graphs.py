@@ -67,6 +67,7 @@ def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:
     if kind == "reach":
         return None if snapshot.reach is None else _mutually_reachable(snapshot)
     if kind in OBSERVED_GRAPHS:
+        # These graphs include UDP peers, so they may be incomplete if observing UDP traffic failed.
         if snapshot.udp and snapshot.udp.get("problem"):
             return None
         return snapshot.overlay if kind == "overlay" else snapshot.sockets

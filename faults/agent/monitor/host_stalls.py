@@ -114,9 +114,8 @@ def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
     if not times:
         return 0.0
     weighted_mean_s = sum(ran * waited for ran, waited in times) / sum(ran for ran, _ in times)
-    return (
-        max(waited for _, waited in times) if weighted_mean_s >= WORKERS_WAIT * elapsed_s else weighted_mean_s
-    )
+    workers_waited = weighted_mean_s >= WORKERS_WAIT * elapsed_s
+    return max(waited for _, waited in times) if workers_waited else weighted_mean_s
 
 
 def _with_descendants(pids: Sequence[int]) -> list[int]:
@@ -186,8 +185,9 @@ class HostStallDetector:
         if frozen_since is not None and (stall is None or stall[0] < late_s):
             start, stall = frozen_since, measure(before._replace(at=frozen_since), late_s=late_s)
         if stall is not None:
+            lost_s, cause = stall
             period = {"at": after.at, "from": start, "to": after.at}
-            self._emit({"event": "host_stall", **period, "lost_s": round(stall[0], 3), "cause": stall[1]})
+            self._emit({"event": "host_stall", **period, "lost_s": round(lost_s, 3), "cause": cause})
 
     def _resample(self, now: float) -> None:
         """Choose at most ``SAMPLED_NODES`` evenly spaced running nodes, whose counters are read."""

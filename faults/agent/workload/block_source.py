@@ -55,10 +55,9 @@ class BlockSource:
         parts = [described.get(part) for part in ("path", "post", "body", "command")]
         # A query that contains ``0x$height`` needs the height in hexadecimal.
         self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
-        self._classifier, self._hash_classifier = (
-            ResponseClassifier(described, finding=True),
-            ResponseClassifier({"rpc": True}, finding=True),
-        )
+        # ``finding`` marks the requests as lookups, for which a refusal means "not found".
+        self._classifier = ResponseClassifier(described, finding=True)
+        self._hash_classifier = ResponseClassifier({"rpc": True}, finding=True)
         self._exchange: Exchange | None = None
         self._timer: MonitorTimer | None = None
 

@@ -22,14 +22,14 @@ FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) -> Schedule:
     """Return the smallest variant of a schedule that was seen to break the network.
 
-    ``jobs`` is the number of variants that ``breaks`` can run at once.
+    ``breaks`` runs variants, up to ``jobs`` at once, and returns the first that fails, or None.
     """
     schedule = _fewer_rounds(schedule, breaks)
     # If the failure needs several rounds, only try to remove single steps, and only from a few rounds.
     if len(rounds_of(schedule)) > 1:
         is_affordable = len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS
         removals = [partial(_without, tag=step.tag) for step in schedule] if is_affordable else []
-        return _apply(removals, schedule, breaks, jobs)
+        return _keep_failing_edits(removals, schedule, breaks, jobs)
     # Find the smallest subset of the steps that fails.
     for size in range(1, len(schedule)):
         failing = breaks(list(combinations(schedule, size)))
@@ -41,8 +41,11 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
     failing = breaks([simplest]) if simplest != schedule else None
     if failing is not None:
         return failing
-    choices = [(number, choice) for number, step in enumerate(schedule) for choice in range(len(step.picks))]
-    schedule = _apply([partial(_simpler, number=n, choice=c) for n, c in choices], schedule, breaks, jobs)
+    choices = [
+        (step_index, choice) for step_index, step in enumerate(schedule) for choice in range(len(step.picks))
+    ]
+    simplifications = [partial(_with_first_option, step_index=i, choice=choice) for i, choice in choices]
+    schedule = _keep_failing_edits(simplifications, schedule, breaks, jobs)
     shifted_to_start = from_start(schedule)
     if shifted_to_start == schedule:
         return schedule
@@ -63,13 +66,17 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     return schedule
 
 
-def _apply(edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
+def _keep_failing_edits(
+    edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int
+) -> Schedule:
     """Keep each edit after which the schedule still fails. Try ``jobs`` edits at a time."""
     # Drop the edits that would empty the schedule, or that no longer change it.
     while edits := [edit for edit in edits if edit(schedule) not in ((), schedule)]:
-        schedule = breaks([edit(schedule) for edit in edits[:jobs]]) or schedule
+        batch = edits[:jobs]
+        schedule = breaks([edit(schedule) for edit in batch]) or schedule
+        was_edit_kept = any(edit(schedule) == schedule for edit in batch)  # repeating it changes nothing
         # The edits beside a successful one may have been cancelled, so they are tried again.
-        if not any(edit(schedule) == schedule for edit in edits[:jobs]):
+        if not was_edit_kept:
             edits = edits[jobs:]
     return schedule
 
@@ -79,10 +86,10 @@ def _without(schedule: Schedule, tag: int) -> Schedule:
     return tuple(step for step in schedule if step.tag != tag)
 
 
-def _simpler(schedule: Schedule, number: int, choice: int) -> Schedule:
+def _with_first_option(schedule: Schedule, step_index: int, choice: int) -> Schedule:
     """Return the schedule with one choice of one step set to its first option."""
 
     def changed(step: GeneratedStep) -> GeneratedStep:
         return replace(step, picks=(*step.picks[:choice], 0, *step.picks[choice + 1 :]))
 
-    return tuple(changed(step) if i == number else step for i, step in enumerate(schedule))
+    return tuple(changed(step) if i == step_index else step for i, step in enumerate(schedule))

@@ -70,7 +70,7 @@ class ForkServer:
             os.close(self.request_fd)
             return None
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
-        self.ready = True
+        self.ready = True  # the server writes nothing until its imports are done
         responses = [json.loads(line) for line in lines if line]
         self.unanswered_ids -= {response["id"] for response in responses}
         return responses

@@ -39,6 +39,5 @@ def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> d
         return expand(inlined[raw]) if isinstance(raw, str) and raw in inlined else raw
 
     changed = {key: expand(resolved[key]) for key in ("timeline", "expect", "abort") if key in resolved}
-    return {
-        key: value for key, value in {**resolved, **changed, "define": independent}.items() if value != {}
-    }
+    sections = {**resolved, **changed, "define": independent}
+    return {key: section for key, section in sections.items() if section != {}}

@@ -59,7 +59,7 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
     )
 
 
-def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
+def _lifecycle_times(index: JournalIndex, kind: str, node: str) -> list[float]:
     """Return the times of the node's lifecycle events of one kind, such as ``started``."""
     return [
         float(event["t"])
@@ -68,9 +68,9 @@ def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
     ]
 
 
-def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
+def _starts_around(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
     """Return the node's last start before the middle of a fault's interval, and its first start after it."""
-    start_times = _times(index, "started", node)
+    start_times = _lifecycle_times(index, "started", node)
     fault_midpoint = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
     previous_start = max((t for t in start_times if t < fault_midpoint), default=-inf)
     return previous_start, min((t for t in start_times if t >= fault_midpoint), default=inf)
@@ -81,13 +81,13 @@ def _prove_operation(
 ) -> ClaimResult:
     """Verify a disk operation. It leaves nothing to heal; the ``down`` claim verifies the restart."""
     events = {
-        node: _events(index, kind, node, *_downtime(index, node, interval))
+        node: _events(index, kind, node, *_starts_around(index, node, interval))
         for node in _targets(occurrence, interval)
     }
     return replace(_result(events, _WHILE_DOWN[kind], "the agent reported no outcome"), healed=True)
 
 
-def _while_armed(
+def _hits_and_removal(
     index: JournalIndex, kind: str, node: str, interval: Interval
 ) -> tuple[list[StorageEvent], StorageEvent | None]:
     """Return the events of a system call rule, and the event that reports the rule's removal.
@@ -95,16 +95,17 @@ def _while_armed(
     The events of this ``kind`` are the calls that the rule affected in the interval. The removal is None if
     none was reported.
     """
-    armed_at = change.done if (change := index.model_timeline.near(interval.start)) else interval.start
+    arming = index.model_timeline.near(interval.start)  # the network change that installed the rule
+    armed_at = arming.done if arming else interval.start
     removal = next(iter(_events(index, f"{kind}_end", node, armed_at, inf)), None)
-    arming_began_at = change.at if change else armed_at
+    arming_began_at = arming.at if arming else armed_at
     return _events(index, kind, node, arming_began_at, removal["t"] if removal else inf), removal
 
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify a system call fault: it affected a call on every target, and its rule was removed."""
     events_by_node = {
-        node: _while_armed(index, kind, node, interval) for node in _targets(occurrence, interval)
+        node: _hits_and_removal(index, kind, node, interval) for node in _targets(occurrence, interval)
     }
     miss_reason = next(
         (removal["why"] for hits, removal in events_by_node.values() if removal and not hits),
@@ -116,7 +117,9 @@ def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval
     )
     removal_times = [float(removal["t"]) for _, removal in events_by_node.values() if removal]
     result = replace(result, healed=True if len(removal_times) == len(events_by_node) else None)
-    return as_commanded(index, interval, index.closed if interval.end is None else interval.end, result)
+    # Date the fault and its heal by the kernel changes. An open-ended fault lasts until observation ends.
+    end = index.closed if interval.end is None else interval.end
+    return as_commanded(index, interval, end, result)
 
 
 def _crashes(
@@ -124,8 +127,9 @@ def _crashes(
 ) -> Iterator[tuple[str, float, float]]:
     """Yield each crashed target, the time of its crash, and that of its next start (inf if none)."""
     for node in _targets(occurrence, interval):
-        for event in _while_armed(index, "crash_point", node, interval)[0]:
-            starts = (t for t in _times(index, "started", node) if t > event["t"])
+        hits, _ = _hits_and_removal(index, "crash_point", node, interval)
+        for event in hits:
+            starts = (t for t in _lifecycle_times(index, "started", node) if t > event["t"])
             yield node, float(event["t"]), min(starts, default=inf)
 
 
@@ -136,7 +140,7 @@ def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval
         return result
     for node, crashed_at, restarted_at in _crashes(index, occurrence, interval):
         if result.effective and not any(
-            crashed_at <= t <= restarted_at for t in _times(index, "exited", node)
+            crashed_at <= t <= restarted_at for t in _lifecycle_times(index, "exited", node)
         ):
             result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
         if restarted_at == inf:

@@ -19,12 +19,12 @@ def declared(events: Events) -> dict[str, Event]:
     return {event["load"]: event for event in events if event["event"] == "workload"}
 
 
-def _numbers(text: str | None) -> list[int]:
+def _expand_ranges(text: str | None) -> list[int]:
     """Expand ranges such as ``0-2,5`` to their numbers."""
     return [number for first, last in parse_ranges(text or "") for number in range(first, last + 1)]
 
 
-def _text(numbers: Iterable[int]) -> str:
+def _format_ranges(numbers: Iterable[int]) -> str:
     """Format numbers as ranges such as ``0-2,5``."""
     # Consecutive numbers have the same difference from their index.
     runs = (
@@ -37,13 +37,18 @@ def _text(numbers: Iterable[int]) -> str:
 def _filtered(ranges: Mapping[str, str] | None, keep: Callable[[str, int], bool]) -> dict[str, str]:
     """Keep the request numbers for which ``keep(stream, number)`` is true, dropping empty streams."""
     texts = {
-        stream: _text(number for number in _numbers(text) if keep(stream, number))
+        stream: _format_ranges(number for number in _expand_ranges(text) if keep(stream, number))
         for stream, text in (ranges or {}).items()
     }
     return {stream: text for stream, text in texts.items() if text}
 
 
-def _due(workload: Event, node: str, number: int) -> float:
+def _stream_of(workload: Event, node: str) -> str:
+    """Return the number of the node's request stream, as the string that events use as a key."""
+    return str(workload["streams"][node][0])
+
+
+def _scheduled_at(workload: Event, node: str, number: int) -> float:
     """Return the scheduled time of a request. Each stream is stored as (stream number, time offset)."""
     return float(workload["at"] + workload["streams"][node][1] + number * workload["every"])
 
@@ -66,31 +71,36 @@ def _fail_requests(
         outcomes = dict(event["nodes"])
         for node in outcomes.keys() & nodes:
             recorded = outcomes[node]
-            latencies_ms = dict(zip(_numbers(recorded.get("acked")), recorded.get("ms") or (), strict=True))
+            latencies_ms = dict(
+                zip(_expand_ranges(recorded.get("acked")), recorded.get("ms") or (), strict=True)
+            )
             failing = {
                 number
                 for number, ms in latencies_ms.items()
-                if start <= _due(workload, node, number) + ms / 1000 < end
+                if start <= _scheduled_at(workload, node, number) + ms / 1000 < end
             }
             if failing:
-                stream = str(workload["streams"][node][0])
+                stream = _stream_of(workload, node)
                 failed[event["load"]].setdefault(stream, set()).update(failing)
                 outcome_key = "refused" if error == "refused" else "unknown"
                 errors = recorded.get(outcome_key) or {}
                 outcomes[node] = {
                     **recorded,
-                    "acked": _text(latencies_ms.keys() - failing),
+                    "acked": _format_ranges(latencies_ms.keys() - failing),
                     "ms": [ms for number, ms in latencies_ms.items() if number not in failing],
-                    outcome_key: {**errors, error: _text([*failing, *_numbers(errors.get(error))])},
+                    outcome_key: {
+                        **errors,
+                        error: _format_ranges([*failing, *_expand_ranges(errors.get(error))]),
+                    },
                 }
                 result[index] = {**event, "nodes": outcomes}
     for index, event in enumerate(result):
         if event["event"] == "read" and event["t"] >= start and failed.get(event["load"]):
-            result[index] = _without(event, ("there", "missing", "wrong"), failed[event["load"]])
+            result[index] = _without_keys(event, ("there", "missing", "wrong"), failed[event["load"]])
     return result
 
 
-def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
+def _without_keys(event: Event, fields: Iterable[str], keys: Keys) -> Event:
     """Return a ``found`` or ``read`` event without the request numbers in ``keys``.
 
     They are removed from the given ``fields`` and from the event's blocks. The same object is returned if
@@ -102,9 +112,8 @@ def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
     def filtered(ranges: Mapping[str, str]) -> dict[str, str]:
         touched = {stream: text for stream, text in ranges.items() if stream in keys}
-        return {stream: text for stream, text in ranges.items() if stream not in keys} | _filtered(
-            touched, keep
-        )
+        untouched = {stream: text for stream, text in ranges.items() if stream not in keys}
+        return untouched | _filtered(touched, keep)
 
     changes: dict[str, Any] = {field: filtered(event[field]) for field in fields if event.get(field)}
     if event.get("blocks"):
@@ -117,7 +126,10 @@ def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
 
 def refuse(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
-    """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back."""
+    """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back.
+
+    The read-back has two events: ``found`` lists the keys at a node, and ``sought`` each node's outcome.
+    """
     result: list[Event] = []
     for event in _fail_requests(events, declared(events), [node], (start, end), why):
         kind = event["event"]
@@ -154,7 +166,7 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
         # Remove the later writes from the read-back, and keep its height at the last one before the stall.
         for index, event in reports:
             if event["t"] >= at:
-                result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
+                result[index] = _without_keys(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
                 if event.get("height") is not None and event["height"] > stalled_height:
                     result[index] = {**result[index], "height": stalled_height}
     return result
@@ -170,12 +182,12 @@ def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
     late: Keys = {}
     for event in reports:
         for stream, text in (event.get("of") or {}).items():
-            (early if event["t"] < at else late).setdefault(stream, set()).update(_numbers(text))
+            (early if event["t"] < at else late).setdefault(stream, set()).update(_expand_ranges(text))
     if workload.get("walks"):
         return {stream: numbers - early.get(stream, set()) for stream, numbers in late.items()}
     senders = {str(stream): node for node, (stream, _) in workload["streams"].items()}
     return {
-        stream: {number for number in numbers if _due(workload, senders[stream], number) >= at}
+        stream: {number for number in numbers if _scheduled_at(workload, senders[stream], number) >= at}
         for stream, numbers in late.items()
     }
 
@@ -195,19 +207,21 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
         for index, event in enumerate(events)
         if event["event"] == "found" and event["load"] == workload["load"] and event["node"] == node
     ]
+    # Only the final audit is changed, if there was one.
     reports = [(index, event) for index, event in reports if event.get("audit")] or reports
     write = _first_write(events, workload, [event for _, event in reports], at)
     if write is None:
         return NO_EFFECT
     sent_at, stream, number = write
     result = list(events)
+    # These fields list the keys that were found (``of``), duplicated, and found with a wrong value.
     for index, event in reports:
-        result[index] = _without(event, ("of", "twice", "wrong"), {stream: {number}})
-    # A read-back that queries each key, instead of scanning blocks, also lists the key as missing.
+        result[index] = _without_keys(event, ("of", "twice", "wrong"), {stream: {number}})
+    # Unless the read-back scans blocks (``walks``), it queries each key, and so lists the key as missing.
     if not workload.get("walks"):
-        index = reports[-1][0]
+        index, _ = reports[-1]
         missing = result[index].get("missing") or {}
-        missing = {**missing, stream: _text([number, *_numbers(missing.get(stream))])}
+        missing = {**missing, stream: _format_ranges([number, *_expand_ranges(missing.get(stream))])}
         result[index] = {**result[index], "missing": missing}
     return Planted(result, sent_at)
 
@@ -225,9 +239,9 @@ def _first_write(
             writes = [
                 (due, stream, number)
                 for node, outcomes in event["nodes"].items()
-                for stream in [str(workload["streams"][node][0])]
-                for number in _numbers(outcomes.get("acked"))
-                if (due := _due(workload, node, number)) >= at
+                for stream in [_stream_of(workload, node)]
+                for number in _expand_ranges(outcomes.get("acked"))
+                if (due := _scheduled_at(workload, node, number)) >= at
                 and any(first <= number <= last for first, last in found_ranges.get(stream, ()))
             ]
             if writes:

@@ -34,13 +34,11 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         previous_state = line.changes[index - 1].state if index else {}
         for node in change.restarted(previous_state):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
-        # Split the state's period at each membership change. ``possible.lowest`` is empty until the first
-        # one.
-        for start, stop in pairwise(
-            [change.at, *(t for t in membership_changes if change.at < t < end), end]
-        ):
+        boundaries = [change.at, *(t for t in membership_changes if change.at < t < end), end]
+        for start, stop in pairwise(boundaries):
             possible = line.membership.at(start)
-            if _stopped(change) or change.state.get("cuts") or possible.lowest:
+            membership_may_have_changed = bool(possible.lowest)
+            if _possibly_stopped(change) or change.state.get("cuts") or membership_may_have_changed:
                 started = [node for node in participants.nodes if join_times.get(node, -inf) <= change.at]
                 for node in _without_quorum(change, participants, started, possible, quorum):
                     intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
@@ -70,13 +68,12 @@ def slow_starts(
             crashed.discard(node)
 
 
-def _stopped(change: AppliedState) -> set[str]:
+def _possibly_stopped(change: AppliedState) -> set[str]:
     """Return the nodes that are down or paused, or that a crash point or fsync fault may stop at any time."""
     armed = change.state.get("syscalls") or {}
-    return {
-        *change.status(),
-        *(node for node, rules in armed.items() if any(rule["do"] != "delay" for rule in rules)),
-    }
+    down_or_paused = change.status()
+    may_stop = (node for node, rules in armed.items() if any(rule["do"] != "delay" for rule in rules))
+    return {*down_or_paused, *may_stop}
 
 
 def _without_quorum(
@@ -88,10 +85,11 @@ def _without_quorum(
     reachable nodes, and the highest for the total.
     """
     reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
-    stopped = _stopped(change) | possible.away
+    stopped = _possibly_stopped(change) | possible.away  # ``away``: the nodes that may have left
     running = (node for node in started if node not in stopped)
     reachable_stakes = Voting(
         participants.with_stakes(possible.lowest), running, reach, lenient=True
     ).reachable_stake()
     total_stake = participants.with_stakes(possible.highest).stake([*started, *possible.highest])
-    return {node for node in started if reachable_stakes.get(node, 0.0) <= quorum * total_stake * (1 + 1e-9)}
+    stake_to_exceed = quorum * total_stake * (1 + 1e-9)  # a rounding error must not turn a tie into a quorum
+    return {node for node in started if reachable_stakes.get(node, 0.0) <= stake_to_exceed}

@@ -51,7 +51,7 @@ def failed_commands(
         stopped_at = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
         if command == "start":  # a restart has no ``down`` event
             stopped_at = max([stopped_at, *(at for kind, at in node_events if kind == "exited" and at <= t)])
-        since = _due(line, node, t if stopped_at == -inf else stopped_at)
+        since = _should_run_at(line, node, t if stopped_at == -inf else stopped_at)
         # The stop may still take effect late, which must not count as a crash.
         if command == "stop":
             processes.doubt_next_kill(node, since)
@@ -59,11 +59,11 @@ def failed_commands(
         if is_pending:
             until = min((at for kind, at in node_events if kind == "started" and at >= t), default=inf)
         if any(crash.node == node and crash.t >= since for crash in processes.crashes):
-            since = inf
+            since = inf  # an empty period, so the command explains no failure
         yield FailedCommand(event["text"], since, until + STARTUP_GRACE_S, is_pending)
 
 
-def _due(line: ModelTimeline, node: str, stopped: float) -> float:
+def _should_run_at(line: ModelTimeline, node: str, stopped: float) -> float:
     """Return the first time from ``stopped`` on at which no fault keeps the node down."""
     times = (stopped, *(change.at for change in line.changes if change.at > stopped))
     return next((t for t in times if line.status(t, node) != "down"), inf)

@@ -33,7 +33,7 @@ class NamespaceLock:
         self._holder = f"run {run} of {owner}"
         self._lease_s = max(1, round(lease_s))
         self._server_time_at_zero = _server_time_origin(cluster)
-        self._object: Json | None = self._acquire()
+        self._held_lease: Json | None = self._acquire()
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._renew, name="hold", daemon=True)
         self._thread.start()
@@ -42,8 +42,8 @@ class NamespaceLock:
         """Delete the Lease unless another run has acquired it. Raises NetworkError."""
         self._done.set()
         self._thread.join()
-        while self._object is not None:
-            version = self._object["metadata"]["resourceVersion"]
+        while self._held_lease is not None:
+            version = self._held_lease["metadata"]["resourceVersion"]
             try:
                 self._cluster.delete(
                     LEASES, NAME, self._namespace, preconditions={"resourceVersion": version}
@@ -53,7 +53,7 @@ class NamespaceLock:
                 if error.status != 409:
                     raise
             # 409 Conflict: the Lease has changed. Try again if this run still holds it.
-            self._object = self._lease_if_owned()
+            self._held_lease = self._lease_if_owned()
 
     def _server_now(self) -> datetime:
         """Return the current time on the API server's clock."""
@@ -98,9 +98,9 @@ class NamespaceLock:
 
     def _renew(self) -> None:
         """Renew the Lease at regular intervals until it is released or lost."""
-        while self._object is not None and not self._done.wait(self._lease_s / RENEWALS):
+        while self._held_lease is not None and not self._done.wait(self._lease_s / RENEWALS):
             try:
-                self._object = self._renew_once(self._object)
+                self._held_lease = self._renew_once(self._held_lease)
             except NetworkError:
                 continue  # the next renewal may still succeed in time
 

@@ -21,7 +21,10 @@ MAX_REASONS = 6
 
 
 def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Scale) -> list[dict[str, Any]]:
-    """Return SVG paths and axis labels for each workload's chart, ``COLUMNS`` by ``HEIGHT`` in size."""
+    """Return SVG paths and axis labels for each workload's chart, ``COLUMNS`` by ``HEIGHT`` in size.
+
+    ``zero`` is the run-clock time from which the seconds of ``scale`` count.
+    """
     column_s = (scale.end_s - scale.start_s) / COLUMNS
     edges = [zero + scale.start_s + i * column_s for i in range(COLUMNS + 1)]
     return [_lane(load, edges) for load in loads.values()]

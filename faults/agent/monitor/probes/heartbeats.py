@@ -75,7 +75,7 @@ class Heartbeats:
         self._endpoints: dict[_Key, _Endpoint] = {}
         self._pairs: list[Pair] = []
         self._cut: set[tuple[Any, ...]] = set()
-        self._endpoint_count = 0  # endpoint count; ``_rebuild_indexes`` derives this and the next four fields
+        self._needed_endpoint_count = 0  # ``_rebuild_indexes`` derives this and the next four fields
         self._receivers: list[tuple[_Key, socket.socket]] = []
         self._by_key: dict[int, Pair] = {}
         self._sending_pairs: list[Pair] = []
@@ -89,7 +89,7 @@ class Heartbeats:
         self.is_slow = False
         self._next_tick_at = 0.0
         self._timer: MonitorTimer | None = None
-        self._own_time_s = 0.0
+        self._stall_free_time_s = 0.0
         self._last_tick_at = 0.0
         nodes.on_change(self._on_nodes_changed)
 
@@ -212,7 +212,8 @@ class Heartbeats:
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
         """Open the socket of a (node, protocol); None without an address, so its heartbeats count as lost."""
-        node, protocol = self._nodes.get(key[0]), key[1]
+        name, protocol = key
+        node = self._nodes.get(name)
         try:
             # Protocol 0 means ordinary UDP heartbeats. The others are crafted packets.
             if protocol:
@@ -247,7 +248,7 @@ class Heartbeats:
     def _on_nodes_changed(self, names: frozenset[str]) -> None:
         """Close the sockets of replaced namespaces. The next tick reopens them."""
         self._stale = True
-        for key in [key for key in self._endpoints if key[0] in names]:
+        for key in [(name, protocol) for name, protocol in self._endpoints if name in names]:
             self._endpoints.pop(key).sock.close()
         for pair in self._pairs:
             if pair.a in names or pair.b in names:
@@ -274,9 +275,9 @@ class Heartbeats:
             pair.destination = self._destination(pair.b)
             if pair.protocol and pair.a not in remote:
                 pair.paths = self._paths(pair)
-            pair.due = max(pair.due, self._own_time_s)  # expect no remote heartbeats from before now
+            pair.due = max(pair.due, self._stall_free_time_s)  # expect no remote heartbeats from before now
         self._stale = False
-        self._endpoint_count = len(self._local_endpoints(self._pairs))
+        self._needed_endpoint_count = len(self._local_endpoints(self._pairs))
         self._by_key = {watched.key: watched for watched in self._pairs}
         self._sending_pairs = [watched for watched in self._pairs if watched.a not in remote]
         self._receiving_pairs = [watched for watched in self._pairs if watched.b not in remote]
@@ -286,15 +287,15 @@ class Heartbeats:
     def _tick(self) -> None:
         """Send one heartbeat for each pair, evaluate the arrivals, and schedule the next tick."""
         now = monotonic()
-        # Any gap beyond two periods is a stall and does not count as own time.
-        self._own_time_s += min(now - self._last_tick_at, 2 * self._period)
+        # Any gap beyond two periods is a stall.
+        self._stall_free_time_s += min(now - self._last_tick_at, 2 * self._period)
         # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
         if now - self._last_tick_at > LOST_AFTER_S:
             self._steady_since = now
         if now - self._last_tick_at > BLIND_S:
             self._emit({"event": "blind", "at": now, "from": self._last_tick_at, "to": now})
         self._last_tick_at = now
-        if self._stale or len(self._endpoints) < self._endpoint_count:
+        if self._stale or len(self._endpoints) < self._needed_endpoint_count:
             self._reopen()
         for pair in self._sending_pairs:
             self._send(pair)
@@ -317,7 +318,7 @@ class Heartbeats:
     def _send(self, pair: Pair) -> None:
         """Send a pair's next heartbeat, over each of its paths if it is a crafted packet."""
         sent_at, sequence = monotonic(), pair.sequence
-        beat = pair.sent(sent_at, self._own_time_s)
+        beat = pair.sent(sent_at, self._stall_free_time_s)
         endpoint = self._endpoints.get((pair.a, pair.protocol))
         data = _BEAT.pack(pair.key, sequence, sent_at)
         # An ordinary UDP heartbeat (protocol 0) has no path, and is sent once.
@@ -348,16 +349,16 @@ class Heartbeats:
                 if pair is None or pair.b != name:
                     continue  # the intended receiver is gone, and another node has its address
                 if pair.a in remote:
-                    pair.arrive_remote(sequence, sent_at, self._own_time_s, self._period)
+                    pair.arrive_remote(sequence, sent_at, self._stall_free_time_s, self._period)
                 else:
                     pair.arrive(sequence)
 
     def _judge(self, pair: Pair) -> None:
         """Evaluate a pair's pending heartbeats, and emit an event for each change of reachability."""
         if pair.a in self._nodes.remote:  # the sender is on another host, so its heartbeats are extrapolated
-            pair.expect(self._own_time_s, self._period)
+            pair.expect(self._stall_free_time_s, self._period)
         for reachable, since in pair.judge(
-            self._own_time_s, partial(self._check_drops, (pair.b, pair.protocol))
+            self._stall_free_time_s, partial(self._check_drops, (pair.b, pair.protocol))
         ):
             self._emit({**pair.event_fields(), "at": monotonic(), "through": reachable, "since": since})
 

@@ -31,7 +31,7 @@ class Connection:
     """
 
     def __init__(self, fetcher: HttpClient, place: Endpoint) -> None:
-        self._fetcher, self.place = fetcher, place
+        self._http_client, self.place = fetcher, place
         self.sock: socket.socket | None = None
         self._connected = False
         self._used = False  # whether it has delivered a response
@@ -59,7 +59,7 @@ class Connection:
         node_name, host, port, tls = self.place
         try:
             family = socket.AF_INET6 if ":" in host else socket.AF_INET
-            sock = self.sock = self._fetcher.nodes.open(node, family, socket.SOCK_STREAM)
+            sock = self.sock = self._http_client.nodes.open(node, family, socket.SOCK_STREAM)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls is not None:
                 sock = self.sock = secured = tls.wrap(sock, host)
@@ -74,8 +74,8 @@ class Connection:
         self._port = sock.getsockname()[1]
         # Register the connection as Seatrial's own, which keeps it out of the peer graph.
         if not host.startswith("127."):
-            self._fetcher.nodes.probe_connections.add((node_name, self._port))
-        self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
+            self._http_client.nodes.probe_connections.add((node_name, self._port))
+        self._http_client.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
 
     def _ready(self, events: int) -> None:
         """Handle socket readiness: complete the TCP and TLS handshakes, then receive or send."""
@@ -94,9 +94,9 @@ class Connection:
                 self.fail(reason_of(error))
                 return
             self._connected = not awaited_events  # a finished TLS handshake waits for no further event
-            self._fetcher.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
+            self._http_client.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
             self._send()
-        elif events & ~select.EPOLLOUT:
+        elif events & ~select.EPOLLOUT:  # readable, closed or failed
             self._receive()
         elif self._unsent:
             self._send()
@@ -115,7 +115,7 @@ class Connection:
         if bool(self._unsent) != self._blocked:
             self._blocked = bool(self._unsent)
             write_event = select.EPOLLOUT if self._unsent else 0
-            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | write_event)
+            self._http_client.loop.change(self.sock.fileno(), select.EPOLLIN | write_event)
 
     def _receive(self) -> None:
         assert self.sock is not None
@@ -141,10 +141,10 @@ class Connection:
             return
         if complete:
             response = self._response
-            # A ``once`` query has a connection of its own.
             redirect_note = (
                 f"it redirects to {response.redirect_location}" if response.redirect_location else ""
             )
+            # Reuse needs an open connection and a fully sent request. A ``once`` query never shares one.
             keep_alive = response.keep_alive and bool(data) and not self._unsent and not exchange.query.once
             self._complete(
                 QueryResult(monotonic(), response.status, response.body, redirect_note), keep_alive
@@ -161,7 +161,7 @@ class Connection:
             self.close()
         exchange.settle(result)
         if queued is not None:
-            self._fetcher.submit(queued)
+            self._http_client.submit(queued)
 
     def _has_response(self) -> bool:
         return self._response.has_data
@@ -175,9 +175,9 @@ class Connection:
             exchange, self.current = self.current, None
             queued, self.next = self.next, None
             self.close()
-            self._fetcher.submit(exchange)
+            self._http_client.submit(exchange)
             if queued is not None:
-                self._fetcher.submit(queued)
+                self._http_client.submit(queued)
         else:
             self.fail(reason)
 
@@ -189,17 +189,17 @@ class Connection:
         if exchange is not None:
             exchange.settle(QueryResult(monotonic(), why=why))
         if queued is not None:
-            self._fetcher.submit(queued)
+            self._http_client.submit(queued)
 
     def close(self) -> None:
         """Close the connection and remove it from the pool."""
         if self.sock is not None:
-            self._fetcher.loop.forget(self.sock.fileno())
+            self._http_client.loop.forget(self.sock.fileno())
             self.sock.close()
             self.sock = None
         node_name = self.place[0]
-        self._fetcher.nodes.probe_connections.discard((node_name, self._port))
-        self._fetcher.forget(self)
+        self._http_client.nodes.probe_connections.discard((node_name, self._port))
+        self._http_client.forget(self)
 
     def has_abandoned_request(self, query: HttpQuery) -> bool:
         """Return whether an identical, abandoned request is in flight with nothing queued behind it.
