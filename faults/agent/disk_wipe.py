@@ -105,9 +105,9 @@ def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
             " …" if len(node.outside_files) > _MAX_LISTED_FILES else ""
         )
         return False, f"it writes outside its data folder ({data_folder}): {listed_files}"
-    return (
-        None if node.has_written_data else (None, f"it has never written to its data folder ({data_folder})")
-    )
+    if not node.has_written_data:
+        return None, f"it has never written to its data folder ({data_folder})"
+    return None
 
 
 def _written_outside(pids: Sequence[int], data_folder: str | None, log: str | None) -> tuple[str, ...]:

@@ -126,6 +126,8 @@ def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, 
     """Return a metric's median over the trials, with its confidence interval and worst value."""
     values = [measurement.value for measurement in measurements]
     low, high, confidence = median_interval(values)
+    higher_is_better = metric.name == "delivery"
+    limits = [measurement.limit for measurement in measurements if measurement.limit is not None]
     return {
         **_metric_fields(metric),
         "trials": len(values),
@@ -134,13 +136,8 @@ def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, 
         "low": _rounded_or_none(low),
         "high": _rounded_or_none(high),
         "confidence": round(confidence, 4),
-        "worst": _rounded_or_none(min(values) if metric.name == "delivery" else max(values)),
-        "limit": _rounded_or_none(
-            min(
-                (measurement.limit for measurement in measurements if measurement.limit is not None),
-                default=None,
-            )
-        ),
+        "worst": _rounded_or_none(min(values) if higher_is_better else max(values)),
+        "limit": _rounded_or_none(min(limits, default=None)),
         "resolution": max(measurement.resolution for measurement in measurements),
         "each": [_rounded_or_none(value) for value in values],
     }

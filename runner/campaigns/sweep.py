@@ -97,9 +97,8 @@ def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random)
     # Each parameter gets a shuffled column that uses its values evenly. Rows are combinations.
     columns = []
     for choices in values.values():
-        column = [
-            v for _ in range(math.ceil(count / len(choices))) for v in rng.sample(choices, len(choices))
-        ]
+        rounds = math.ceil(count / len(choices))
+        column = [value for _ in range(rounds) for value in rng.sample(choices, len(choices))]
         column = column[:count]
         rng.shuffle(column)
         columns.append(column)

@@ -60,13 +60,13 @@ class ActivityProcess:
         *,
         run: Path | None = None,
     ) -> None:
-        self._run = run
-        self._settings, self._log, self._clock, self._put = settings, log, clock, put
+        self._run_directory = run
+        self._settings, self._log, self._clock, self._queue_event = settings, log, clock, put
         self._process: subprocess.Popen[bytes] | None = None
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._pending: dict[int, _PendingRequest] = {}
         self._last_request_id = 0
-        self._starts = 0
+        self._start_count = 0
         self._unavailable_reason = ""
         """Why the worker is permanently unavailable."""
 
@@ -77,7 +77,7 @@ class ActivityProcess:
 
     def open(self, then: Callable[[Reply], None]) -> None:
         """Start the worker; ``then`` receives its reply to ``open``."""
-        self._starts += 1
+        self._start_count += 1
         with self._log.open("ab") as errors:
             process = subprocess.Popen(
                 ARGV,
@@ -96,7 +96,7 @@ class ActivityProcess:
     def _environment(self) -> dict[str, str]:
         """Return the worker's environment, in which ``seatrial exec NODE -- …`` works."""
         path = os.pathsep.join([os.environ.get("PATH", os.defpath), os.path.dirname(sys.executable)])
-        run = {} if self._run is None else {RUN: str(self._run.absolute())}
+        run = {} if self._run_directory is None else {RUN: str(self._run_directory.absolute())}
         return {**os.environ, "PATH": path, **run}
 
     def ask(self, do: str, then: Callable[[Reply], None], limit_s: float, **fields: Any) -> None:
@@ -105,10 +105,10 @@ class ActivityProcess:
         The callback ``then`` gets the reply, or ``status: failed`` and a reason.
         """
         if self._process is None and not self._unavailable_reason:
-            if self._starts < MAX_STARTS:
+            if self._start_count < MAX_STARTS:
                 self.open(self._on_reopened)
             else:
-                self._unavailable_reason = f"the activity worker process exited {self._starts} times"
+                self._unavailable_reason = f"the activity worker process exited {self._start_count} times"
         self._send(do, then, limit_s, fields)
 
     def _on_reopened(self, reply: Reply) -> None:
@@ -128,7 +128,7 @@ class ActivityProcess:
             callback, self._clock.now() + limit_s + GRACE_S
         )
         if self._unavailable_reason:
-            self._put(
+            self._queue_event(
                 {
                     "event": "beside",
                     "answer": {"id": self._last_request_id, **self._failure(self._unavailable_reason)},
@@ -188,11 +188,12 @@ class ActivityProcess:
         assert process.stdout is not None
         for line in process.stdout:
             with suppress(ValueError):  # the worker was killed in the middle of a line
-                self._put({"event": "beside", "answer": json.loads(line)})
+                self._queue_event({"event": "beside", "answer": json.loads(line)})
         code = process.wait()
         cause = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
-        reason = f"the activity worker process {cause}; see {os.path.join(*self._log.parts[-2:])}"
-        self._put({"event": "beside", "process": process, "why": reason})
+        short_log_path = os.path.join(*self._log.parts[-2:])
+        reason = f"the activity worker process {cause}; see {short_log_path}"
+        self._queue_event({"event": "beside", "process": process, "why": reason})
 
 
 def _write(requests: queue.SimpleQueue[bytes | None], pipe: IO[bytes]) -> None:

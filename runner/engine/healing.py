@@ -68,7 +68,7 @@ def _heal_and_watch(live: HealContext) -> list[str]:
     live.reachability.end()
     heal_key = live.scheduler.heal()
     deadline = live.clock.now() + HEAL_WITHIN_S
-    while not live.scheduler.has_begun(heal_key):
+    while not live.scheduler.has_begun(heal_key):  # until the agents report the heal as applied
         if not _can_continue(live):
             return []
         is_late = live.clock.now() > deadline
@@ -92,7 +92,8 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     measurement is unfinished or no sample shows a node that has just started.
     """
     events = live.agent_events
-    is_sampling = live.clock.zero is not None and not events.drops_samples
+    timeline_has_started = live.clock.zero is not None
+    is_sampling = timeline_has_started and not events.drops_samples
     awaits_sample_of_started_node = (
         is_sampling and events.sample_taken_at < events.node_started_at + SEEN_AFTER_S
     )

@@ -55,7 +55,7 @@ class Readiness:
         folder: Path = Path(),
     ) -> None:
         self._folder = folder
-        self._driver, self._clock, self._write, self._failed = driver, clock, write, failed
+        self._driver, self._clock, self._write, self._on_setup_error = driver, clock, write, failed
         groups = driver.network.groups
         self._checks = {
             name: group.ready for group in groups if group.ready is not None for name in group.members
@@ -182,14 +182,16 @@ class Readiness:
 
     def _collect_setups(self) -> None:
         """Handle finished post-start set-ups: report the node as ready, fail the run, or retry later."""
-        finished = [entry for entry in self._running_setups if entry[2].done()]
+        finished = [
+            (node, incarnation, future) for node, incarnation, future in self._running_setups if future.done()
+        ]
         self._running_setups = [entry for entry in self._running_setups if entry not in finished]
         for node, incarnation, future in finished:
             error = future.exception()
             if self._incarnations.get(node) is not incarnation:
                 self._needs_set_up.add(node)  # the process exited meanwhile: retry at its next start
             elif isinstance(error, NetworkError | LinkError):
-                self._failed(f"{node} could not be set up after its start: {error}")
+                self._on_setup_error(f"{node} could not be set up after its start: {error}")
             elif error is not None:
                 raise error
             elif node in self._checks:

@@ -18,6 +18,7 @@ def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
     """
     earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
+    # The times are unknown while a step is open, a roll has pending batches, or an activity's end is awaited.
     if earlier_steps.intersection(plan.open_steps) or any(
         occurrence.pending or occurrence.awaited for occurrence in occurrences
     ):
@@ -32,7 +33,7 @@ class RecoveryWait:
     """Follows the ``after: faults`` expectations from ``ended_s`` on. Times are timeline seconds."""
 
     def __init__(self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float) -> None:
-        self._zero = watch.history.zero or 0.0
+        self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
         self._recoveries = [
@@ -49,7 +50,7 @@ class RecoveryWait:
         for recovery in waiting:
             # Give up only ``LATE_WINDOW_S`` after the deadline, because slow restarts may postpone the
             # window.
-            if recovery.is_closed(self._zero + now - LATE_WINDOW_S):
+            if recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
                 if recovery.hold.complete:
                     self._recoveries.remove(recovery)  # A brief failure ended the window, but was no relapse.
                     continue

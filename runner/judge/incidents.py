@@ -35,9 +35,10 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
         yield Incident(
             "crash", at_s, (node,), f"{node} crashed{repeats_text} {when} ({first.how})", first.text
         )
+    run_start_s = -index.start  # incident times count from the timeline's start
     for node in sorted(index.processes.deployment_exits - by_node.keys()):
         yield Incident(
-            "crash", -index.start, (node,), f"{node} exited and was restarted during its deployment"
+            "crash", run_start_s, (node,), f"{node} exited and was restarted during its deployment"
         )
 
 
@@ -56,7 +57,8 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
         sides = sorted(filter(None, reports), key=len, reverse=True)
         if len(sides) > 1:
             # The conflict began when a second block was first reported.
-            at_s = sorted(min(side.values()) for side in sides)[1] - index.start
+            first_report_times = sorted(min(side.values()) for side in sides)
+            at_s = first_report_times[1] - index.start
             groups = " against ".join(names(list(side), 3) for side in sides[:3])
             text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
             yield Incident(

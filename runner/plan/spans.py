@@ -81,13 +81,13 @@ def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit,
     """Group the nodes of one participant, or the links between two, under the first of them."""
     groups: dict[Unit, list[Unit]] = {}
     for unit in units:
-        participant_of = participants.key
-        groups.setdefault(
-            participant_of(unit)
-            if isinstance(unit, str)
-            else (participant_of(unit[0]), participant_of(unit[1])),
-            [],
-        ).append(unit)
+        group_key: Unit
+        if isinstance(unit, str):
+            group_key = participants.key(unit)
+        else:
+            source, target = unit
+            group_key = participants.key(source), participants.key(target)
+        groups.setdefault(group_key, []).append(unit)
     return {group[0]: group for group in groups.values()}
 
 
@@ -111,7 +111,7 @@ def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
         return schedule
     # A persistent fault (``stays``) is never healed; its occurrence ends when the last span starts.
     last_start_s = max((span.start_s for span in schedule.spans), default=timing.start_s)
-    return SpanSchedule(schedule.spans, last_start_s, last_start_s, schedule.pending)
+    return SpanSchedule(schedule.spans, end_s=last_start_s, heals_s=last_start_s, pending=schedule.pending)
 
 
 def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> SpanSchedule:
@@ -133,7 +133,7 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
                 (round_time(start + since), None if until is None else round_time(start + until), unit)
             )
     end = None if duration_s is None else round_time(start + duration_s)
-    return SpanSchedule(_merge_spans(intervals), end, end)
+    return SpanSchedule(_merge_spans(intervals), end_s=end, heals_s=end)
 
 
 def _clamp_offset(offset_s: float | None, duration_s: float | None, planned_s: float | None) -> float | None:
@@ -157,10 +157,11 @@ def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
         return _gradual_spans(timing, units, duration_s)
     end = None if duration_s is None else round_time(start + duration_s)
     if timing.flap is not None and end is not None:
-        return SpanSchedule(_flapping_spans(start, end, *timing.flap), end, end)
+        period_s, active_s = timing.flap
+        return SpanSchedule(_flapping_spans(start, end, period_s, active_s), end_s=end, heals_s=end)
     # A sustained fault that was healed at its very start never applies.
     spans = () if duration_s == 0 and not timing.momentary else (Span(start, end),)
-    return SpanSchedule(spans, end, end)
+    return SpanSchedule(spans, end_s=end, heals_s=end)
 
 
 def _actual_duration(timing: Timing) -> float | None:
@@ -181,7 +182,8 @@ def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | No
     onset_at = _spread_times(timing.onset, units, start)
     if timing.momentary:
         spans = _merge_spans([(onset_at[unit], onset_at[unit], unit) for unit in units])
-        return SpanSchedule(spans, max(onset_at.values()), max(onset_at.values()))
+        last_onset = max(onset_at.values())
+        return SpanSchedule(spans, end_s=last_onset, heals_s=last_onset)
     if duration_s is None:
         return SpanSchedule(_merge_spans([(onset_at[unit], None, unit) for unit in units]), None, None)
     heal_start = round_time(start + duration_s)
@@ -189,9 +191,8 @@ def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | No
     spans = _merge_spans(
         [(onset_at[unit], healed_at[unit], unit) for unit in units if onset_at[unit] < heal_start]
     )
-    return SpanSchedule(
-        spans, max([heal_start, *(span.end_s for span in spans if span.end_s is not None)]), heal_start
-    )
+    span_ends = [span.end_s for span in spans if span.end_s is not None]
+    return SpanSchedule(spans, end_s=max([heal_start, *span_ends]), heals_s=heal_start)
 
 
 def _spread_times(spread: UnitSpread | None, units: Sequence[Unit], start: float) -> dict[Unit, float]:
@@ -242,7 +243,7 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     ends = [span.end_s for span in spans if span.end_s is not None]
     # The occurrence ends with its last span, and never if any span has no end.
     end_s = max(ends, default=timing.start_s) if len(ends) == len(spans) else None
-    return SpanSchedule(tuple(spans), end_s, end_s, pending)
+    return SpanSchedule(tuple(spans), end_s, heals_s=end_s, pending=pending)
 
 
 def _flapping_spans(start: float, end: float, every: float, duration_s: float) -> tuple[Span, ...]:

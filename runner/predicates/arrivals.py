@@ -82,7 +82,7 @@ class Arrivals:
         self._by_id: dict[str, Message] = {}
         self._ordered: list[Message] = []
         self._is_sorted = True
-        self._widest_s = 0.0
+        self._longest_sighting_s = 0.0
 
     def record(
         self,
@@ -98,12 +98,12 @@ class Arrivals:
                 self._by_id[message_id] = Message(message_id, start, end)
                 self._ordered.append(self._by_id[message_id])
             message = self._by_id[message_id]
-            # Keep only the node's earliest sighting. The first two fields of a sighting are its start and
-            # end.
-            if node not in message.sightings or (start, end) < message.sightings[node][:2]:
+            # Keep only the node's earliest sighting.
+            known = message.sightings.get(node)
+            if known is None or (start, end) < (known.start, known.end):
                 message.set_sighting(node, Sighting(start, end, (stamps or {}).get(message_id)))
         self._is_sorted = False
-        self._widest_s = max(self._widest_s, end - start)  # the longest interval of any sighting
+        self._longest_sighting_s = max(self._longest_sighting_s, end - start)
 
     def discard_stamps(self, nodes: Collection[str], since: float) -> None:
         """Ignore the timestamps in the lines that ``nodes`` logged from ``since`` on.
@@ -120,10 +120,12 @@ class Arrivals:
         """Return the messages whose first sighting is so imprecise that it spans ``since`` to ``until``.
 
         This happens if a log is read late. ``between`` selects by the latest possible time of a message,
-        which is at most ``_widest_s`` after its earliest possible time.
+        which is at most ``_longest_sighting_s`` after its earliest possible time.
         """
         return [
-            message for message in self.between(until, since + self._widest_s) if message.earliest < since
+            message
+            for message in self.between(until, since + self._longest_sighting_s)
+            if message.earliest < since
         ]
 
     def between(self, since: float, until: float) -> list[Message]:

@@ -34,11 +34,8 @@ class Declaration:
         """Return the fact that numbers the same blocks as ``head`` does: ``finalized_slot``, for example."""
         head_unit = self.units.get("head")
         equivalent_fact = f"{fact}_{head_unit}"
-        return (
-            equivalent_fact
-            if self.units.get(fact, head_unit) != head_unit and equivalent_fact in self.facts
-            else fact
-        )
+        has_other_unit = self.units.get(fact, head_unit) != head_unit
+        return equivalent_fact if has_other_unit and equivalent_fact in self.facts else fact
 
 
 UNDECLARED = Declaration()
@@ -106,9 +103,9 @@ class Layers:
     @cached_property
     def facts(self) -> frozenset[str]:
         """The facts that are compared only within a layer."""
-        return frozenset().union(
-            *(declaration.layered for declaration in self._declared.values()) if self.members else ()
-        )
+        if not self.members:  # the network is not split into layers
+            return frozenset()
+        return frozenset().union(*(declaration.layered for declaration in self._declared.values()))
 
     @cached_property
     def proposers(self) -> Mapping[str, float]:
@@ -147,14 +144,14 @@ class Layers:
         Nodes of a layer that lacks the fact are left out, unless no layer has it.
         """
         providing_layers = {self.of(node).layer for node in self.providers(fact)}
+        no_layer = ""
+        no_layer_has_fact = providing_layers <= {no_layer}
         responsible: dict[str, None] = {}
         for node in nodes:
             if node in self.exempt(fact):
                 responsible |= dict.fromkeys(
                     partner for partner in self.partners(node) if self.of(partner).provides(fact)
                 )
-            # Keep a node whose layer has the fact, or that has no layer (""). Keep all if no layer has the
-            # fact.
-            elif self.of(node).layer in (*providing_layers, "") or not providing_layers - {""}:
+            elif self.of(node).layer in (*providing_layers, no_layer) or no_layer_has_fact:
                 responsible[node] = None
         return tuple(responsible)

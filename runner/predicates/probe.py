@@ -74,7 +74,8 @@ class Probe(Predicate, ActivityFields, name="probe"):
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         # Look ahead to find the total duration of the call that is pending now.
         requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
-        silent_s = (next_reply.t if next_reply else max(now, replies.until)) - requested_at
+        silent_until = next_reply.t if next_reply else max(now, replies.until)
+        silent_s = silent_until - requested_at
         if requested_at <= now and silent_s > timeout_s:
             return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
         if last_reply.met is None:
@@ -90,7 +91,10 @@ class Probe(Predicate, ActivityFields, name="probe"):
 
 
 def _response_timeout_s(previous: Reply | None) -> float:
-    """Return the time that a probe's next response may take, given its previous one."""
+    """Return the time that a probe's next response may take, given its previous one.
+
+    ``OPEN_S`` is always tolerated, and so is ``LATE`` times the duration of a previous successful call.
+    """
     if previous is None:
         return FIRST_S
     if previous.met is None:  # the call failed, so its duration sets no precedent

@@ -65,10 +65,15 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
         return None
     measured_from, base_value = series.first(min(base, now)) or (now, value)
     start_index = max(0, bisect_right(series.times, start) - 1)
-    # More than two distinct values are more than one change.
-    repeated = len(set(series.values[start_index : start_index + KEPT]) - {None}) > 2
+    distinct_values = set(series.values[start_index : start_index + KEPT]) - {None}
     changed_at = series.unchanged_since()
-    return Rise(value - base_value, now - measured_from, max(measured_from, changed_at), repeated, changed_at)
+    return Rise(
+        increase=value - base_value,
+        measured_s=now - measured_from,
+        paused_since=max(measured_from, changed_at),
+        repeated=len(distinct_values) > 2,  # one change gives only two values
+        changed=changed_at,
+    )
 
 
 class Timing(NamedTuple):
@@ -169,7 +174,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # Such gaps occur only in 'during', which allows twice the stall time. Half of the gap is thus enough.
         if gap_s <= 2 * timing.stall_s:
             return timing
-        return Timing(timing.interval_s, gap_s / 2, max(gap_s, timing.possible_gap_s))
+        return Timing(timing.interval_s, stall_s=gap_s / 2, possible_gap_s=max(gap_s, timing.possible_gap_s))
 
     def is_cumulative(self) -> bool:
         """Return True if a total increase (``gain``) is required, which is decided at the window's end."""
@@ -260,9 +265,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
         for node in self.judged(view):
             downtimes = view.memory.down.get(node)
-            if not (limit and downtimes and node in series) or (resumed_at := downtimes[-1][1]) is None:
+            if not (limit and downtimes and node in series):
                 continue
-            if series[node].unchanged_since() <= resumed_at + settle_s:
+            _, resumed_at = downtimes[-1]
+            if resumed_at is not None and series[node].unchanged_since() <= resumed_at + settle_s:
                 yield node, resumed_at + limit.longest_halt_s
 
     def _rises(self, view: View, timing: Timing, required_speed: float) -> dict[str, Rise | None]:
@@ -290,7 +296,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if measures_recovered_speed and node in series and not _only_fell(series[node], start):
                 # The stall and the catch-up jump that ends it are not part of the speed after the recovery.
                 times = series[node].times
-                start = max(start, times[min(bisect_right(times, start), len(times) - 1)])
+                next_change = bisect_right(times, start)
+                if next_change < len(times):
+                    start = times[next_change]
             key = id(series.get(node)), start
             if key not in cache:
                 cache[key] = rise(series.get(node), now, max(start, now - lookback_s), start)
@@ -308,7 +316,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if self.gain is not None:
             return view.effect(first=True), inf
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
-        earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
+        fault_visible_from = view.effect()
+        earliest = {"after": view.since, "during": fault_visible_from}.get(view.phase, -inf)
         # A speed is measured inside the window, but may reach back one stall time while the window is young.
         if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, view.now.t - timing.stall_s))
@@ -370,7 +379,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.phase == "during"
             else 0.0
         )
-        return max(timing.stall_s + extra_s, DUE / required_speed if required_speed else 0.0)
+        block_overdue_s = DUE / required_speed if required_speed else 0.0
+        return max(timing.stall_s + extra_s, block_overdue_s)
 
     def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
         """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed."""
@@ -390,7 +400,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
         rose_only_once = view.window_has_closed and node_rise.increase > 0 and not node_rise.repeated
-        if rose_only_once and paused_s >= max(timing.stall_s, 1 / required_speed if required_speed else 0.0):
+        required_interval_s = 1 / required_speed if required_speed else 0.0
+        if rose_only_once and paused_s >= max(timing.stall_s, required_interval_s):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
         if self.rate and not required_speed:
             return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
@@ -431,9 +442,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if view.window_has_closed and has_not_risen and covers_window:
             limit_s = timing.stall_s  # without the extra time under a fault
         elif view.window_has_closed and paused_before_window:
-            limit_s = self._max_pause_s(view, timing, 0.0)  # without the extra time for a low required speed
+            limit_s = self._max_pause_s(view, timing, required_speed=0.0)  # no extra time for a low speed
         elif view.phase == "after" and has_not_risen and not required_speed:
-            limit_s = DUE * timing.interval_s
+            limit_s = DUE * timing.interval_s  # only until the first rise is overdue
         # Without a rise, the pause is the measured period, which sampling can shorten slightly.
         jitter_s = view.sample_s / 2 if has_not_risen else 0.0
         return paused_s >= limit_s - jitter_s
@@ -489,8 +500,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if not speeds:
             learned = memory.interval(self.fact)
             learned_unit_s = learned.unit_s if learned else 0
-            unit_s = self.interval.seconds(view.units) if self.interval else learned_unit_s
-            return 1 / unit_s if unit_s else 0.0
+            seconds_per_unit = self.interval.seconds(view.units) if self.interval else learned_unit_s
+            return 1 / seconds_per_unit if seconds_per_unit else 0.0
         # Once the first fault has begun, the result is final and can be cached.
         if until < view.now.t:
             memory.rates[self.fact] = median(speeds)
@@ -507,12 +518,11 @@ def _remedy(timing: Timing) -> str:
 def _only_fell(series: Series[float], since: float) -> bool:
     """Return whether the only change after ``since`` was a decrease."""
     earlier_value, latest_value = series.at(since), series.values[-1]
-    return (
-        earlier_value is not None
-        and latest_value is not None
-        and latest_value < earlier_value
-        and series.times[-2] <= since
-    )
+    has_fallen = earlier_value is not None and latest_value is not None and latest_value < earlier_value
+    if not has_fallen:
+        return False
+    previous_change_at = series.times[-2]
+    return previous_change_at <= since
 
 
 def _speed(series: Series[float], since: float, until: float) -> float:

@@ -70,7 +70,7 @@ class SlotPredicate(NodePredicate):
 
 
 def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> dict[str, SlotChains]:
-    """Return the chains of each node's layer."""
+    """Return the chains of each node's layer. With ``attributed``, their blocks include the proposers."""
     history_by_node = {node: view.of_layer(node).memory for node in nodes}
     chains_by_history = {
         history: SlotChains(history, attributed=attributed) for history in set(history_by_node.values())
@@ -117,7 +117,11 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             return Evidence(gaps=(NO_SLOT,))
         slots = max(1, round(self.over.seconds(view.units) / slot_s))
         limit = self.at_most
-        allowed = limit if isinstance(limit, int) else floor(slots * float(limit[:-1]) / 100 + 1e-9)
+        if isinstance(limit, int):
+            allowed = limit
+        else:
+            percent = float(limit[:-1])
+            allowed = floor(slots * percent / 100 + 1e-9)  # a rounding error must not cost a slot
         now = view.now.t
         # A window without a fault may use earlier slots: the sliding period and a small margin.
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
@@ -210,11 +214,10 @@ class Proposed(SlotPredicate, name="proposed"):
         if isinstance(ranges, Gap):
             return Evidence(gaps=(ranges,))
         start, unobserved = view.effect(first=True), observations.unobserved(view, self.needs().facts)
+        running_beacons = tuple(filter(view.is_running, beacons))
         periods = [
             None if node in unobserved else chains.period(node, start, view.now.t, slot_s)
-            for node, chains in _chains(
-                view, tuple(filter(view.is_running, beacons)), attributed=True
-            ).items()
+            for node, chains in _chains(view, running_beacons, attributed=True).items()
         ]
         targets = [node for node in self.judged(view) if ranges.get(node)]
         return Evidence(
@@ -226,13 +229,13 @@ class Proposed(SlotPredicate, name="proposed"):
 
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
         """Return the validator indices of each beacon node's participant, or why they are not known."""
-        # Take each node's first (time, validator count). Later deposits add validators whose owners are not
-        # known.
+        # Use each node's first count, because later deposits add validators whose owners are not known.
         first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
-        if not (counts := [int(report[1]) for report in first_reports if report and report[1]]):
+        counts = [int(count) for _, count in filter(None, first_reports) if count]
+        if not counts:
             return NO_COUNT
         total = median_low(counts)
-        owners = _owners(view, beacons)
+        owners = _beacons_by_participant(view, beacons)
         stakes = {node.name: node.stake for node in view.roster.nodes}
         weights = [stakes[clients[0]] for clients in owners]
         sizes: Sequence[float] = self.validators or [
@@ -254,7 +257,7 @@ class Proposed(SlotPredicate, name="proposed"):
         }
 
 
-def _owners(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
+def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
     """Group the beacon nodes by participant, in the order of their numbers if they have any."""
     labels = {node.name: node.participant for node in view.roster.nodes}
     owners = view.roster.participants.split(beacons)
@@ -268,7 +271,7 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
 
     The participant passes if most beacon nodes have a block by one of its validators (``indices``).
     """
-    with_block = unknown = without_block = 0
+    with_block = unknown = with_missed_slot = 0
     for period in periods:
         proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []
         if any(index is not None and index in indices for index in proposers):
@@ -276,7 +279,7 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
         elif period is None or period.unknown or None in proposers:
             unknown += 1
         elif period.missed:
-            without_block += 1
+            with_missed_slot += 1
     validator_text = f"validators {indices[0]} to {indices[-1]}"
     if 2 * with_block > len(periods):
         return Observed.MATCH, f"has proposed a block with {validator_text}"
@@ -291,6 +294,6 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
             f"has a block on the chain of only {with_block} of {len(periods)} beacon nodes",
         )
     # The participant can only have missed its turn on a chain that has an empty slot.
-    if 2 * without_block < len(periods):
+    if 2 * with_missed_slot < len(periods):
         return Observed.PENDING, "has had no turn to propose: no slot was missed"
     return Observed.MISMATCH, f"has no block of {validator_text} on the chain since {view.at(start)}"

@@ -74,7 +74,8 @@ class RegisterHistory:
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
             # This is the self-test of compare-and-set. It passes only if every such request is rejected.
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
-                self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
+                has_failed_before = self.rejects_unwritten is False  # None until the first result
+                self.rejects_unwritten = outcome == CONFLICT and not has_failed_before
             start, end = start_us / 1e6, end_us / 1e6
             operations.append(
                 Operation(start, end, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node)
@@ -133,7 +134,10 @@ class RegisterHistory:
 
     @cached_property
     def reads_written(self) -> bool:
-        """Whether any read returned a value that the workload writes, which is the control of ``read``."""
+        """Whether any read returned a value that the workload writes, which shows that reads work.
+
+        ``origin`` returns the request that writes a value, or None for any other text.
+        """
         return any(
             operation.kind == READ and operation.value and origin(operation.value)
             for operation in self.operations
@@ -178,7 +182,7 @@ class RegisterHistory:
             (operation.key, operation.value if operation.kind == READ else operation.expected)
             for operation in self.operations
         }
-        for key, value in sorted(pair for pair in observed if pair[1]):
+        for key, value in sorted((key, value) for key, value in observed if value):
             request = origin(str(value))
             if not request:  # the workload writes no such value
                 continue

@@ -107,6 +107,7 @@ class TracedNode:
         event, stop_signal = status >> 16, os.WSTOPSIG(status)
         with contextlib.suppress(ProcessLookupError):
             if event == EVENT_EXEC:
+                # An exec ends the other threads and replaces the address space, including the patch.
                 self._forget_process(tid)
                 self._pid_by_tid[tid] = tid
                 self._patch_stopped(tid)
@@ -125,7 +126,7 @@ class TracedNode:
             self._patch_stopped(pid)
 
     def _patch_stopped(self, pid: int) -> None:
-        """Patch a process whose only thread is stopped (``still``) after an exec or fork.
+        """Patch a process whose only thread is stopped after an exec or fork.
 
         If the node has no active skew, remove any patch that the process inherited instead.
         """
@@ -133,9 +134,9 @@ class TracedNode:
             if self.skew is None:
                 with Target(pid) as target:
                     if target.patched():
-                        self._remove_patch(pid, target, still=True)
+                        self._remove_patch(pid, target, only_thread_stopped=True)
             else:
-                self._apply_skew(pid, still=True)
+                self._apply_skew(pid, only_thread_stopped=True)
 
     def _forget_thread(self, tid: int) -> None:
         """Forget a thread that has exited, and its whole process if it was the main thread."""
@@ -165,8 +166,8 @@ class TracedNode:
 
     # -- patching
 
-    def _apply_skew(self, pid: int, *, still: bool = False) -> None:
-        """Apply the skew to a traced process. ``still`` means that its only thread is stopped."""
+    def _apply_skew(self, pid: int, *, only_thread_stopped: bool = False) -> None:
+        """Apply the skew to a traced process. Raises Refusal or ProcessGone."""
         assert self.skew is not None
         target = self.processes.get(pid)
         try:
@@ -174,7 +175,7 @@ class TracedNode:
             for _ in range(2):
                 target = target or Target(pid)
                 try:
-                    self._install(pid, target, self.skew, still)
+                    self._install(pid, target, self.skew, only_thread_stopped)
                     break
                 except ProcessGone:  # it exited, or has an exec stop that is not yet handled
                     target.close()
@@ -240,19 +241,17 @@ class TracedNode:
             target.install_jumps()
             return True
 
-    def _remove_patch(self, pid: int, target: Target, *, still: bool = False) -> None:
+    def _remove_patch(self, pid: int, target: Target, *, only_thread_stopped: bool = False) -> None:
         """Remove the entry jumps, then erase the injected code once each thread has been seen outside it.
 
         Without the jumps, no thread can enter the injected code again.
-
-        ``still`` means that the process's only thread is stopped.
         """
         extent, vdso_size = target.extent(), len(patch_plan().image)
 
-        def is_in_blob(position: ThreadPosition) -> bool:
+        def is_in_injected_code(position: ThreadPosition) -> bool:
             return in_blob(target, extent, vdso_size, position)
 
-        if still:
+        if only_thread_stopped:
             target.remove_jumps()
             target.wipe()
             return
@@ -265,10 +264,10 @@ class TracedNode:
                 for tid, position in positions.items():
                     if tid in seen_outside:
                         continue
-                    is_outside = not is_in_blob(position)
+                    is_outside = not is_in_injected_code(position)
                     # A thread of a paused process cannot leave the injected code by itself: single-step it.
                     if not is_outside and stopped.is_held(tid) and stopped.paused(tid):
-                        is_outside = stopped.step_out(tid, is_in_blob)
+                        is_outside = stopped.step_out(tid, is_in_injected_code)
                     if is_outside:
                         seen_outside.add(tid)
                 if seen_outside >= positions.keys():

@@ -45,6 +45,7 @@ class RestartRecord:
         """Write the undo record before the node is killed. Raises OSError."""
         if self._undo_record is None:
             identity = self.identity._asdict() if self.identity else None
+            # The node's network namespace, whether that is shared, and the selector that finds the node.
             location = {
                 "inode": self._location.inode,
                 "shared": self._location.shared,
@@ -56,6 +57,7 @@ class RestartRecord:
     def follow(self) -> None:
         """Rewrite an open undo record after the node's description changed. Raises OSError."""
         if (previous_record := self._undo_record) is not None:
+            # Write the new record first, so that the killed node is never without one.
             self._undo_record = None
             self.record_undo()
             self._undo.done(previous_record)

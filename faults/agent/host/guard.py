@@ -29,8 +29,11 @@ def daemon(folder: str) -> int:
         in_this_container = os.stat("/proc/self/ns/mnt").st_ino == os.stat(f"/proc/{pid}/ns/mnt").st_ino
     except (OSError, ValueError, KeyError, TypeError):
         return 0
-    # Field 0 is the state (Z: zombie), and field 19 the start time, which detects a reused pid.
-    return pid if in_this_container and fields[0] != "Z" and int(fields[19]) == holder["started"] else 0
+    if not in_this_container:
+        return 0
+    state, start_ticks = fields[0], fields[19]
+    # A zombie (Z) holds no lock, and another start time means that the pid was reused.
+    return pid if state != "Z" and int(start_ticks) == holder["started"] else 0
 
 
 def guard(folder: str, patience_s: float, first_s: float) -> None:

@@ -94,4 +94,7 @@ def _shifted(step: Growth, shifts: Sequence[tuple[int, int]]) -> Growth:
     ``shifts`` has sorted (offset, size change) pairs; the last one at or below the step's size applies.
     """
     index = bisect_right(shifts, (step.size, inf))
-    return step._replace(size=step.size + shifts[index - 1][1]) if index else step
+    if index == 0:
+        return step
+    _, size_change = shifts[index - 1]
+    return step._replace(size=step.size + size_change)

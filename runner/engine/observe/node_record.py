@@ -69,13 +69,15 @@ class NodeRecord:
         # Queries that are not polled (log and derived facts) can change without a response. Without such
         # queries, an unchanged node reports only its re-read blocks.
         if len(polled) < len(self.queries):
-            self._expire_logs(alive, (sample.get("born") or {}).get(self._name))
+            process_start_times = sample.get("born") or {}
+            self._expire_logs(alive, process_start_times.get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
             return self._confirmed_entry(t)
         if polled:
-            if not polled[0].has_completed:  # nothing is known yet
+            liveness_query = polled[0]
+            if not liveness_query.has_completed:  # nothing is known yet
                 return {}
-            status = polled[0].is_responsive, incomplete_reason(polled)
+            status = liveness_query.is_responsive, incomplete_reason(polled)
         else:
             # Without polled queries, process liveness stands in for a response.
             if alive is None:
@@ -117,13 +119,14 @@ class NodeRecord:
     def _reset_after_restart(self) -> float:
         """Forget what was journalled, so that everything is reported again; return the restart time.
 
-        The judge forgets the past of a wiped node.
+        This is needed because the restart may follow a wipe, after which the judge forgets the node's past.
         """
         restarted_at, self.restarted_at = self.restarted_at, math.inf
         self.hashes, self._repeat_facts = {}, True
         for query in self._polled:
             query.read_again()
         for chain in self.chains.values():
+            # Save the last known block, to check that the restarted node still has it.
             chain.anchor("(restart)", restarted_at)
             chain.restarted(restarted_at)
         return restarted_at

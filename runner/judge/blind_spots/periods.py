@@ -57,7 +57,8 @@ def periods_of(index: JournalIndex) -> list[Period]:
     """
     observed_from = index.begun or 0.0
     run_end = min(index.closed, max(index.samples, default=0.0))
-    occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
+    is_control_run = index.header.get("undisturbed")
+    occurrences = [] if is_control_run else list(index.occurrences.values())
     periods = []
     for occurrence in occurrences:
         end = run_end if occurrence.end is None else min(occurrence.end, run_end)
@@ -129,9 +130,8 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     targets_by_step: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
         # The targets of all faults that leave nodes running form one selection; other steps have their own.
-        targets_by_step.setdefault("" if occurrence.kind in LEAVE_RUNNING else occurrence.step, set()).update(
-            occurrence.targets
-        )
+        selection_key = "" if occurrence.kind in LEAVE_RUNNING else occurrence.step
+        targets_by_step.setdefault(selection_key, set()).update(occurrence.targets)
         targets_by_name |= targets_of(occurrence)
     roster = Roster(index.nodes, targets_by_name)
     selections = [*targets_by_step.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
@@ -172,5 +172,6 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
         for node, samples in index.sampled_processes.items()
         if any(sample.state != "none" for sample in samples)
     }
+    # Without any process samples, all nodes are assumed to have started.
     candidates = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
     return [node for node in candidates if index.model_timeline.status(run_end, node) == "running"]

@@ -77,16 +77,22 @@ def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
     for service in model["services"].values():
         raw_paths += [mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind"]
         raw_paths += [file if isinstance(file, str) else file["path"] for file in service.get("env_file", ())]
+    # Compose escapes a literal dollar sign by doubling it.
     paths = {Path(text.replace("$$", "$")) for text in raw_paths if text}
     return sorted(str(path) for path in paths if _is_input(path, project))
 
 
 def _is_input(path: Path, project: str) -> bool:
-    """Return whether a path that a Compose project refers to counts among its inputs."""
+    """Return whether a path that a Compose project refers to counts among its inputs.
+
+    Top-level folders and those that contain the project also hold unrelated files. Paths in
+    ``_HOST_FOLDERS``, such as /proc, change all the time, so they count only inside the project.
+    """
     is_top_level = len(path.parts) <= 2  # such as /data
     if not os.path.isfile(path) and (is_top_level or not os.path.isdir(path)):
         return False
-    if Path(project).is_relative_to(path):
+    contains_project = Path(project).is_relative_to(path)
+    if contains_project:
         return False
     return path.is_relative_to(project) or not any(map(path.is_relative_to, _HOST_FOLDERS))
 
@@ -130,7 +136,7 @@ def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:
     ``keys`` is the path to the YAML ``node``; merge keys (``<<``) in it are ignored.
     """
     keys = tuple(key for key in keys if key != "<<")
-    if node.tag.endswith(":null"):
+    if node.tag.endswith(":null"):  # ``NAME:``, whose last key is the variable
         keys, names = keys[:-1], [keys[-1]]
     else:
         names = _WITHOUT_VALUE.findall(node.value)
@@ -143,7 +149,8 @@ def _scalars(file: str, skipped: Collection[str] = ()) -> Iterator[tuple[tuple[s
     with suppress(OSError, yaml.YAMLError, yaml_size.TooLarge):  # Compose reports an invalid file
         text = input_files.read_text(Path(file), MAX_INVENTORY_BYTES)
         yaml_size.check(text)
-        pending.append((("",), yaml.compose(text, yaml.SafeLoader)))
+        root_keys = ("",)  # not empty, so that every scalar has a last key
+        pending.append((root_keys, yaml.compose(text, yaml.SafeLoader)))
     while pending:
         keys, node = pending.pop()
         if isinstance(node, yaml.ScalarNode):

@@ -83,7 +83,6 @@ class AgentContainer:
         except subprocess.TimeoutExpired:
             raise NetworkError(f"uploading the agent's code timed out after {DELIVER_WITHIN_S:g} s") from None
         if result.returncode:
-            last_line = result.stderr.decode(errors="replace").strip().splitlines()[-1:] or [
-                "no error output"
-            ]
-            raise NetworkError(last_line[0].removeprefix("seatrial: "))
+            error_lines = result.stderr.decode(errors="replace").strip().splitlines()
+            last_line = error_lines[-1] if error_lines else "no error output"
+            raise NetworkError(last_line.removeprefix("seatrial: "))

@@ -42,9 +42,10 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     Raises Missing if a group has no matches, Held if pods are down while another run has the lock, and
     NetworkError if faults are not allowed or the pods cannot be used as nodes.
     """
-    namespace = str(network.place["namespace"])
+    driver_settings = network.place
+    namespace = str(driver_settings["namespace"])
     _require_opt_in(cluster, namespace)
-    if network.place.get("mechanism"):  # link faults are delegated to Chaos Mesh
+    if driver_settings.get("mechanism"):  # link faults are delegated to Chaos Mesh
         require_chaos_mesh(cluster, namespace)
     items, version = cluster.list(PODS, namespace)
     all_pods = [pods.read(item) for item in items]
@@ -62,9 +63,8 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     # Listing the hosts needs a cluster-wide permission, so do it only if some pod lacks a label.
     labels_by_host: dict[str, Json] = {}
     if any(_labels_from_hosts(node_group, groups[node_group.name].values()) for node_group in network.groups):
-        labels_by_host = {
-            host["metadata"]["name"]: host["metadata"].get("labels", {}) for host in cluster.list(NODES)[0]
-        }
+        hosts, _ = cluster.list(NODES)
+        labels_by_host = {host["metadata"]["name"]: host["metadata"].get("labels", {}) for host in hosts}
     infos = {
         node_group.name: _node_infos(node_group, groups[node_group.name], labels_by_host)
         for node_group in network.groups
@@ -137,8 +137,9 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
             continue
         for pod in groups[group.name].values():
             is_awaited = pod.awaits_restart and "container" not in group.find
-            if pod.wrong and not is_awaited:
-                not_running.append(f"{pod.name} ({pod.wrong})")
+            not_running_reason = pod.wrong
+            if not_running_reason and not is_awaited:
+                not_running.append(f"{pod.name} ({not_running_reason})")
     if not_running:
         yield f"not running: {join_names(not_running)}: all pods must be running before a trial"
 

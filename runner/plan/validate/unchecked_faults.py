@@ -24,6 +24,7 @@ def _missing_expectations(plan: Plan) -> Iterator[str]:
         yield "the scenario has no expectations, so the run checks nothing: add them under 'expect'"
         return
     last_check_s = max(_last_window_end(plan, expectation) for expectation in plan.scenario.expect)
+    # Activities, which run outside the agents (``beside``), get no warning.
     unchecked_steps = [
         occurrence.step
         for occurrence in plan.occurrences

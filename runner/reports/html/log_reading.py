@@ -99,6 +99,7 @@ def printable(line: str) -> str:
     # Keep more than is shown, so that a secret across the cut is still recognized.
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
     text = REGISTRY.text(line, MAX_LINE_CHARS)
+    # The cheap search for a hint spares most ASCII lines the substitution.
     if not text.isascii() or _SECRET_HINT.search(text.lower()):
         text = _LABELLED_SECRET.sub(rf"\1{MASK}", text)
     return text + ("…" if len(line) > MAX_LINE_CHARS else "")

@@ -49,5 +49,6 @@ def _last_fatal(lines: Sequence[str]) -> str:
     for index in reversed(range(len(lines))):
         if FATAL.search(lines[index], 0, _MAX_CHARS):
             # Rust prints the position of a panic, and its message on the next line.
-            return " ".join(lines[index : index + (2 if lines[index].endswith(":") else 1)]).strip()
+            line_count = 2 if lines[index].endswith(":") else 1
+            return " ".join(lines[index : index + line_count]).strip()
     return ""

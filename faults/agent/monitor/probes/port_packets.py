@@ -75,7 +75,8 @@ class Path(NamedTuple):
         header = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
         # Corrupt the UDP checksum, so that no program receives the datagram. 0 would mean no checksum.
         (valid_checksum,) = struct.unpack(">H", self._checksum(header + data))
-        return header[:6] + struct.pack(">H", valid_checksum ^ _CORRUPTION_MASK or 1) + data
+        wrong_checksum = (valid_checksum ^ _CORRUPTION_MASK) or 1
+        return header[:6] + struct.pack(">H", wrong_checksum) + data
 
     def _checksum(self, packet: bytes) -> bytes:
         """Compute the TCP or UDP checksum: the complement of the one's-complement sum of 16-bit words.

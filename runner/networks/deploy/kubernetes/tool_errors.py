@@ -23,19 +23,19 @@ class ToolErrors:
     """The values to mask. They are not registered for the whole run, because most are not credentials."""
 
     def __init__(self) -> None:
-        self._values: set[str] = set()
-        self._public: set[str] = set()
+        self._hidden_values: set[str] = set()
+        self._public_names: set[str] = set()
         """The names of objects, and the images. A message is useless without them."""
 
     def hide(self, value: Any) -> None:
         """Register the strings in nested mappings and lists for masking: each line that is not too short."""
         lines = (line.strip() for text in _strings(value) for line in text.splitlines())
-        self._values.update(line for line in lines if len(line) >= MIN_LENGTH)
+        self._hidden_values.update(line for line in lines if len(line) >= MIN_LENGTH)
 
     def hide_secrets(self, objects: Sequence[Json]) -> None:
         """Mask the contents of the Secrets among these objects, but no object's name or image."""
-        self._public |= {str((manifest.get("metadata") or {}).get("name")) for manifest in objects}
-        self._public |= {container["image"] for container in _containers(list(objects))}
+        self._public_names |= {str((manifest.get("metadata") or {}).get("name")) for manifest in objects}
+        self._public_names |= {container["image"] for container in _containers(list(objects))}
         for secret in (manifest for manifest in objects if manifest["kind"] == "Secret"):
             self.hide([secret.get("data"), secret.get("stringData")])
             for encoded in _strings(secret.get("data")):
@@ -44,11 +44,11 @@ class ToolErrors:
 
     def masked(self, text: str) -> str:
         """Return a text without the hidden values, except where one is part of a name or an image."""
-        quoted = {value for value in self._values if value in text}
+        quoted = {value for value in self._hidden_values if value in text}
         if not quoted:
             return text
         # Public names that contain a hidden value match first, because they are longer, and are left intact.
-        kept = {name for name in self._public if any(value in name for value in quoted)}
+        kept = {name for name in self._public_names if any(value in name for value in quoted)}
         pattern = "|".join(map(re.escape, sorted(quoted | kept, key=len, reverse=True)))
         return re.sub(pattern, lambda match: match[0] if match[0] in kept else MASK, text)
 
