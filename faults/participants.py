@@ -127,7 +127,8 @@ class Participants:
         """Return the links from ``sources`` to ``targets``, except those inside a participant."""
         senders, receivers = frozenset(sources), frozenset(targets)
         links: list[Links] = []
-        # A participant with selected internal links gets its own entry, without its own receivers.
+        # Each entry links all of its senders to all of its receivers. Where that would link two clients of
+        # one participant, move its senders to a separate entry that omits its receivers.
         for clients in self.members.values():
             own_senders, own_receivers = senders.intersection(clients), receivers.intersection(clients)
             if own_senders and own_receivers and len(own_senders | own_receivers) > 1:
@@ -146,5 +147,5 @@ class Participants:
         """
         first, second = frozenset(one), frozenset(two)
         # The empty layer stands for nodes that belong to no declared participant.
-        shared_layers = set(map(self.layer, first)) & set(map(self.layer, second)) - {""}
+        shared_layers = (set(map(self.layer, first)) & set(map(self.layer, second))) - {""}
         return bool(shared_layers) and self.count(first | second) > 1

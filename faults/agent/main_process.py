@@ -18,7 +18,7 @@ from faults.agent.clock_skew import start_clock_tracer
 from faults.agent.kernel import scheduling_priority
 from faults.agent.processes.spawn import OriginalLimits
 
-_BROKEN = 70
+_EXIT_INTERNAL_ERROR = 70
 LASTING = ("group", "ballast")
 """Kinds of records that outlive the namespaces of a lab."""
 
@@ -57,7 +57,7 @@ def serve(rootless: bool, folder: str | None = None) -> int:
     except Exception:
         traceback.print_exc(file=sys.stderr)
         sys.stderr.flush()
-        return _BROKEN
+        return _EXIT_INTERNAL_ERROR
     return 0
 
 

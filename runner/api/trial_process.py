@@ -131,7 +131,8 @@ def _load(request: TrialRequest) -> Scenario:
         except edits.InvalidStep as error:
             raise InputError(f"{scenario.file}: network() ignores the file's timeline: {error}") from None
     refuse([] if options.allow_exec else exec_problems(scenario))
-    refuse(plan_problems(Path(scenario.file), scenario, options.seed)[0])
+    planning_errors, _ = plan_problems(Path(scenario.file), scenario, options.seed)
+    refuse(planning_errors)
     return scenario
 
 

@@ -126,7 +126,7 @@ class RequestSteps:
             return
         self._pending_undos.remove(undo)
         if is_undone:
-            undo.then(undo.first or reply)
+            undo.then(undo.first or reply)  # the step's result is that of the original request
         else:
             self._failed_undos.append(undo)
             undo.then({"status": "failed", "why": f"its undo failed: {reply['why']}"})

@@ -81,7 +81,9 @@ class _Run:
         self.ended = False
         self._faults = ActiveFaults()
         self._announced_nodes: dict[str, frozenset[str]] = {}
+        """Fault occurrence → its nodes, from the notice of its start until the notice of its end."""
         self._reported: set[str] = set()
+        """The fault occurrences that have had any notice."""
         self._is_healing = False
         self._unhealed: list[str] = []
 

@@ -68,15 +68,16 @@ def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident
     return (Incident("container", failure.at_s, (), failure.text) for failure in failures if failure.excuse)
 
 
-def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+def _failure(
+    events: Sequence[ContainerEvent], deploy: Deploy | None, steady_at: float | None
+) -> ContainerFailure:
     """Summarize one container's events as its first failure, with an excuse if one applies.
 
     A task is excused if its last attempt succeeded, and any container if the scenario allows it to fail.
-    ``zero`` is the time of the steady state.
     """
     failed = [event for event in events if event["failed"] and not event.get("unfinished")]
     if not failed:
-        return _unfinished(events[-1], deploy, zero)
+        return _unfinished(events[-1], deploy, steady_at)
     # Count only the failures with an exit code. If none has one, report just the first.
     first, *later = [event for event in failed if event["code"] is not None] or failed[:1]
     name, owner, kind, code = first["name"], first["owner"], first["kind"], first["code"]
@@ -88,28 +89,26 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
     repeats_text = f" {len(later) + 1} times, first" if later else ""
     exit_code = "" if code is None else f"exit code {code}"
     cause = ": ".join(filter(None, (exit_code, first["text"])))
-    text = (
-        f"{_subject(first)} failed{repeats_text} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
-    )
-    at_s = first["t"] - (zero or 0.0)
+    subject, when = _subject(first), _when(first["t"], steady_at)
+    text = f"{subject} failed{repeats_text} {when} ({cause or 'exit code unknown'})"
+    at_s = first["t"] - (steady_at or 0.0)
     may_retry = bool(events[-1].get("may_retry"))
     return ContainerFailure(
         "failed", at_s, text + _EXCUSES[excuse], name, owner, kind, code, excuse, may_retry
     )
 
 
-def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+def _unfinished(event: ContainerEvent, deploy: Deploy | None, steady_at: float | None) -> ContainerFailure:
     """Describe a container that was still running, with an excuse if one applies.
 
-    Only tasks have to finish, and ``deploy.may_fail`` can excuse those too. ``zero`` is the time of the
-    steady state.
+    Only tasks have to finish, and ``deploy.may_fail`` can excuse those too.
     """
     name, owner, kind = event["name"], event["owner"], event["kind"]
     excuse: Excuse = "" if kind in TASKS else "long_running"
     if not excuse and deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
-    text = f"{_subject(event)} was still running {_when(event['t'], zero)} ({event['text']})"
-    at_s = event["t"] - (zero or 0.0)
+    text = f"{_subject(event)} was still running {_when(event['t'], steady_at)} ({event['text']})"
+    at_s = event["t"] - (steady_at or 0.0)
     may_retry = bool(event.get("may_retry"))
     return ContainerFailure(
         "unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse, may_retry
@@ -122,6 +121,6 @@ def _subject(event: ContainerEvent) -> str:
     return f"{_LABELS.get(event['kind'], 'container')} '{path}'"
 
 
-def _when(t: float, zero: float | None) -> str:
-    """Format ``t`` relative to the steady state at ``zero``, which is None if it was never reached."""
-    return "before the steady state" if zero is None or t < zero else f"at {t - zero:.1f} s"
+def _when(t: float, steady_at: float | None) -> str:
+    """Format ``t`` relative to the steady state at ``steady_at``, which is None if it was never reached."""
+    return "before the steady state" if steady_at is None or t < steady_at else f"at {t - steady_at:.1f} s"

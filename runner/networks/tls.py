@@ -16,7 +16,7 @@ from runner.networks.secret_fields import SecretFields
 from runner.redaction import register
 
 _MAX_PEM_BYTES = 1 << 20
-_KEY_LINE = 32
+_MIN_KEY_LINE_CHARS = 32
 """Shorter lines of a key are too unspecific to redact."""
 
 
@@ -94,7 +94,7 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
             settings[name] = _read_pem(name, source, folder, put)
             private_key_body = settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0]
             for line in private_key_body.split():
-                if len(line) >= _KEY_LINE:  # shorter lines are too unspecific to redact
+                if len(line) >= _MIN_KEY_LINE_CHARS:  # shorter lines are too unspecific to redact
                     register(line)
     try:
         read_tls(settings)

@@ -52,7 +52,8 @@ def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     if not counterpart_evidence:
         return replace(evidence, pending=NO_COMPARISON)
     counterpart_outcomes = {outcome for outcome, _ in counterpart_evidence.values()}
-    if target_evidence[0] is Observed.MATCH and Observed.MATCH not in counterpart_outcomes:
+    target_outcome, _ = target_evidence
+    if target_outcome is Observed.MATCH and Observed.MATCH not in counterpart_outcomes:
         undecided = counterpart_outcomes - {Observed.MISMATCH}
         undecided_outcome = Observed.PENDING if undecided == {Observed.PENDING} else Observed.GAP
         reasons = grouped({node: text for node, (_, text) in counterpart_evidence.items()})

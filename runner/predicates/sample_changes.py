@@ -49,7 +49,7 @@ class SampleChanges:
         self.gone: list[tuple[str, str]] = []
         """The (fact, node) pairs that are no longer reported."""
         for nodes, facts, points in _group_changes(changes, about):
-            self._take(nodes, facts, points, about)
+            self._classify_facts(nodes, facts, points, about)
 
     @cached_property
     def order(self) -> dict[str, int]:
@@ -73,7 +73,7 @@ class SampleChanges:
         for (name, *_), (tip, other_blocks, parts) in self._points.items():
             yield PointGroup(name, tip, other_blocks, self._joined(parts))
 
-    def _take(
+    def _classify_facts(
         self,
         nodes: Sequence[str],
         facts: Mapping[str, Any],
@@ -89,7 +89,7 @@ class SampleChanges:
             elif type(value) is float or type(value) is int:
                 self._numbers.setdefault((name, value), []).append(nodes)
             elif is_point(value):
-                self._add(nodes, name, value, points.get(name) or ())
+                self._add_blocks(nodes, name, value, points.get(name) or ())
             elif isinstance(value, str | bool):
                 self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
         # Blocks can also be reported without a new tip, for example by a query by height.
@@ -99,9 +99,9 @@ class SampleChanges:
                 and (retained_facts is None or name in retained_facts)
                 and not is_point(facts.get(name))
             ):
-                self._add(nodes, name, None, fact_points)
+                self._add_blocks(nodes, name, None, fact_points)
 
-    def _add(
+    def _add_blocks(
         self,
         nodes: Sequence[str],
         name: str,
@@ -115,7 +115,8 @@ class SampleChanges:
         key = (name, None if tip is None else (tip[0], str(tip[1])), *pairs)
         group = self._points.get(key)
         if group is None:
-            group = self._points[key] = None if tip is None else point_of(tip), other_blocks, []
+            tip_point = None if tip is None else point_of(tip)
+            group = self._points[key] = (tip_point, other_blocks, [])
         _, _, node_groups = group
         node_groups.append(nodes)
 
@@ -150,6 +151,7 @@ def _group_changes(
         group = groups.get(key)
         if group is None:
             group = groups[key] = [], facts, points
-        by_identity[ids] = group[0]
-        group[0].append(node)
+        group_nodes, _, _ = group
+        by_identity[ids] = group_nodes
+        group_nodes.append(node)
     yield from groups.values()

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from runner.predicates.instant import Instant
 
 
-def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
+def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
     """Return the poll time of each node whose value of a fact is from an earlier sample than the newest."""
     polls = view.memory.visibility.polls.get(fact)
     if not polls or not nodes:
@@ -28,7 +28,8 @@ def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, 
     A node's lag must be measured against that value, because the others have advanced since it was polled.
     """
     # Round the poll times, so that few maxima need to be computed.
-    older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}
+    older = {node: round(t, 1) for node, t in _stale_poll_times(view, fact, nodes).items()}
+    # Times within half a sampling interval count as the same sample.
     top_by_time = {
         t: max((view.memory.number(fact, node, t + view.sample_s / 2) or 0.0) for node in nodes)
         for t in set(older.values())
@@ -38,16 +39,17 @@ def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, 
 
 def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
     """Return the nodes whose response predates a change at another node, and so cannot contradict it."""
-    older = _older(view, fact, nodes)
+    older = _stale_poll_times(view, fact, nodes)
     if not older:
         return {}
-    columns = view.memory.series(fact), view.memory.texts.get(fact, {})
+    number_and_text_series = view.memory.series(fact), view.memory.texts.get(fact, {})
     change_times = (
         series_by_node[node].unchanged_since()
-        for series_by_node in columns
+        for series_by_node in number_and_text_series
         for node in nodes
         if node in series_by_node and node not in older
     )
+    # Times within half a sampling interval count as the same sample.
     last_change = max(change_times, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"
     return {node: (Observed.GAP, text) for node, t in older.items() if t < last_change}

@@ -48,7 +48,7 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
             outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
             if trial["left_unwell"]:  # the trial left the network unhealthy
                 outcome_tag = "failure"
-            if gate["answer"] == "launch":
+            if gate["answer"] == "launch":  # the gate passed
                 outcome_tag = ""
             label = f"{name} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
             reasons = [str(reason) for reason in trial["reasons"]]
@@ -65,11 +65,12 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
         suite.set("errors", str(sum(element.find("error") is not None for element in suite)))
     # A last suite has a single case for the gate's decision.
     answer = ET.SubElement(root, "testsuite", name="answer", tests="1", failures="0", errors="0")
-    kind = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
-    answer.append(_case("answer", str(gate["answer"]), kind, "; ".join(map(str, gate["reasons"]))))
-    ET.SubElement(answer[0], "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
-    if kind:
-        answer.set("failures" if kind == "failure" else "errors", "1")
+    decision_tag = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
+    decision_case = _case("answer", str(gate["answer"]), decision_tag, "; ".join(map(str, gate["reasons"])))
+    answer.append(decision_case)
+    ET.SubElement(decision_case, "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
+    if decision_tag:
+        answer.set("failures" if decision_tag == "failure" else "errors", "1")
     ET.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
 

@@ -170,8 +170,9 @@ def _panel(
 def _row(title: str, metric: Metric, measured: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
     """Build a row. Its censored trials are labelled with their limit if they all share one."""
     limits = {estimate["limit"] for estimate in measured if estimate["censored"]}
-    top = 100.0 if metric.quantity.unit == "%" else None
-    return Row(title, panels, limits.pop() if len(limits) == 1 else None, top)
+    y_max = 100.0 if metric.quantity.unit == "%" else None
+    shared_limit = limits.pop() if len(limits) == 1 else None
+    return Row(title, panels, limit_s=shared_limit, top=y_max)
 
 
 def _x_value(group: Group, x_factor: Factor) -> str:
@@ -185,7 +186,7 @@ def _cell(group: Group, metric: Metric | None, x_value: str) -> Cell | None:
         estimate = estimates(group).get(metric)
         return _estimate_cell(estimate, x_value) if estimate else None
     conclusive = group["held"] + group["violated"]
-    interval = group["holds"]
+    interval = group["holds"]  # the confidence interval of the pass rate
     if not conclusive:
         return None
     return Cell(x_value, 100 * group["held"] / conclusive, 100 * interval["low"], 100 * interval["high"])

@@ -17,7 +17,7 @@ _TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "c
 
 
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
-    """Format a group's estimate, matching ``HEADING``."""
+    """Format a group's table cells: trials (+ inconclusive), median, interval, worst and censored count."""
     estimate = estimates(group).get(metric)
     conclusive = group["held"] + group["violated"]
     measured = estimate["trials"] if estimate else 0
@@ -41,11 +41,13 @@ def _format_statistic(metric: Metric, estimate: Estimate, key: str) -> str:
     """Format one statistic of an estimate. A censored one is ``>LIMIT`` if it must exceed the limit."""
     if estimate.get(key) is not None:
         return metric.quantity.format(estimate[key])
-    # A median between an observed and a censored value need not exceed the limit.
-    is_bounded = estimate["limit"] is not None and not (
-        key == "median" and 2 * estimate["censored"] == estimate["trials"]
-    )
-    return f">{metric.quantity.format(estimate['limit'])}" if is_bounded else "censored"
+    if estimate["limit"] is None:
+        return "censored"
+    # If exactly half of the trials are censored, the median lies between an observed and a censored value,
+    # and need not exceed the limit.
+    if key == "median" and 2 * estimate["censored"] == estimate["trials"]:
+        return "censored"
+    return f">{metric.quantity.format(estimate['limit'])}"
 
 
 def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
@@ -58,11 +60,11 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
             measured, censored = (estimate["trials"], estimate["censored"]) if estimate else (0, 0)
             unmeasured = group["held"] + group["violated"] - measured
             counts = measured, censored, unmeasured, group["inconclusive"]
-            numbers = [
-                estimate and (float("inf") if estimate[key] is None else estimate[key]) for key in STATISTICS
-            ]
+            statistics: list[float | None] = [None] * len(STATISTICS)
+            if estimate:
+                statistics = [float("inf") if estimate[key] is None else estimate[key] for key in STATISTICS]
             columns = *metric, metric.quantity.unit
-            rows.append([group["scenario"], *values, *columns, *counts, *numbers, group["undisturbed"]])
+            rows.append([group["scenario"], *values, *columns, *counts, *statistics, group["undisturbed"]])
     return ["scenario", *names, *_GROUP_COLUMNS], rows
 
 

@@ -38,7 +38,7 @@ class CommandFiles:
         self.files: set[str] = set()
         self.folders: set[str] = set()
         self._folder, self._search = folder, search
-        self._bases = [folder]
+        self._working_dirs = [folder]
         """The possible working directories."""
         self._python_path = list(python_path)
         self._sourced: set[str] = set()
@@ -50,7 +50,7 @@ class CommandFiles:
 
     def _search_state_size(self) -> int:
         """Return the total number of search paths and sourced files; it grows until a fixed point."""
-        return len(self._bases) + len(self._python_path) + len(self._sourced)
+        return len(self._working_dirs) + len(self._python_path) + len(self._sourced)
 
     def _follow(self, argv: list[str]) -> None:
         """Collect in ``files`` everything that the command line names, directly or through scripts."""
@@ -93,15 +93,15 @@ class CommandFiles:
 
         Also record the folders that it names, the files that it sources, and the import paths that it sets.
         """
-        # Each target of ``cd`` becomes a possible working directory (``_bases``).
+        # Each target of ``cd`` becomes a possible working directory.
         for target in _CD.findall(text):
             _add_search_paths(
-                self._bases,
+                self._working_dirs,
                 filter(
                     os.path.isdir, self._candidate_paths(_path_tokens(target), [self._folder, script_folder])
                 ),
             )
-        bases = [*self._bases, script_folder]
+        bases = [*self._working_dirs, script_folder]
         self._sourced.update(self._candidate_paths(_path_tokens(" ".join(_SOURCE.findall(text))), bases))
         self._add_import_paths(text, script_folder)
         tokens = _TOKEN.findall(text)
@@ -146,13 +146,13 @@ class CommandFiles:
     def _add_import_paths(self, text: str, script_folder: str) -> None:
         """Add the folders that the text puts on ``PYTHONPATH`` or ``sys.path`` to the import path."""
         paths = self._candidate_paths(
-            _path_tokens(" ".join(_IMPORT_PATH.findall(text))), [*self._bases, script_folder]
+            _path_tokens(" ".join(_IMPORT_PATH.findall(text))), [*self._working_dirs, script_folder]
         )
         _add_search_paths(self._python_path, filter(os.path.isdir, paths))
 
     def _import_roots(self, script_folder: str) -> list[str]:
         """Return the folders in which Python may look for a script's imports."""
-        return self._candidate_paths([".", script_folder, *self._python_path], self._bases)
+        return self._candidate_paths([".", script_folder, *self._python_path], self._working_dirs)
 
     def _module_files(self, name: str, roots: Sequence[str]) -> list[str]:
         """Return the files of a dotted module name, including those of its parent packages."""

@@ -62,7 +62,7 @@ def start_time(member: Member) -> float:
 def is_alive(pid: int) -> bool:
     """Return whether a process exists and is not a zombie."""
     try:
-        os.stat(f"/proc/{pid}/ns/net")
+        os.stat(f"/proc/{pid}/ns/net")  # a zombie is still in /proc, but has no namespaces
     except OSError:
         return False
     return True
@@ -105,11 +105,14 @@ def read(pid: int, foreign: ExcludedProcesses) -> Member | None:
     # Fields after the command name: state (0), parent (1), flags (6), start time (19), pending signals (28).
     fields = stat[comm_end + 2 :].split(None, 29)
     state, flags = fields[0].decode(), int(fields[6])
-    if state in "ZX" or flags & _KERNEL_THREAD or foreign.client.get(pid) == int(fields[19]):
+    if state in "ZX" or flags & _KERNEL_THREAD:  # Z: zombie, X: dead
+        return None
+    start_ticks = int(fields[19])
+    if foreign.client.get(pid) == start_ticks:
         return None
     comm = stat[stat.index(b"(") + 1 : comm_end].decode(errors="replace")
     exiting = bool(flags & (_EXITING | _SIGNALED) or int(fields[28]) & _SIGKILL_PENDING)
-    return Member(pid, state, comm, int(fields[19]), int(fields[1]), exiting)
+    return Member(pid, state, comm, start_ticks, parent=int(fields[1]), exiting=exiting)
 
 
 _KERNEL_THREAD, _EXITING, _SIGNALED = 0x0020_0000, 0x4, 0x400

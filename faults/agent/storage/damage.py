@@ -23,8 +23,12 @@ def damage_file(data: str, how: str, pattern: str, count: int, seed: int) -> dic
 
     ``how`` is ``truncate`` (by ``count`` bytes) or ``flip`` (``count`` bits). Raises OSError.
     """
-    newest_first = sorted(_regular_files(data), key=lambda file: (-file[1].st_mtime_ns, file[0]))
-    for path, status in newest_first:
+
+    def newest_first(file: tuple[str, os.stat_result]) -> tuple[int, str]:
+        path, status = file
+        return -status.st_mtime_ns, path
+
+    for path, status in sorted(_regular_files(data), key=newest_first):
         name = matching_name(path, data, pattern)
         if name is None or status.st_nlink > 1:  # a hard link may share its data with a file elsewhere
             continue

@@ -48,7 +48,7 @@ class KeyReadBack:
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
         # The final round starts at the deadline, and may take as long as the wait before it.
-        self._end_by = until + max(_FINAL_ROUND_S, until - monotonic())
+        self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic())
         self._done, self.node = done, finds.node
         self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in of}
         self._remaining: Iterator[Key] = (
@@ -58,10 +58,10 @@ class KeyReadBack:
         self._in_flight = 0
         self._is_final_round = self._ended = False
         self._failure = ""  # why the latest lookup failed
-        self._last_response_at = until
+        self._last_response_at = until  # a node's silence counts only from the deadline on
         self._round_failed = False  # a lookup failed, so the remaining keys wait for the next round
         self._timer: MonitorTimer | None = None
-        self._deadline_timer = loop.at(self._end_by, lambda: self._finish(self._failure or _TOO_LATE))
+        self._deadline_timer = loop.at(self._hard_deadline, lambda: self._finish(self._failure or _TOO_LATE))
         self.transport: Transport
 
     def advance(self) -> None:
@@ -80,8 +80,8 @@ class KeyReadBack:
                 self._remaining = iter(())
                 break
             self._in_flight += 1
-            # Send it through the transport. A key is (stream, number), and its text ends in nine digits.
-            self.transport.ask(key, self._key_prefixes[key[0]] + b"%09d" % key[1], now + self._timeout)
+            stream, number = key
+            self.transport.ask(key, self._key_prefixes[stream] + b"%09d" % number, now + self._timeout)
         if not self._in_flight:
             self._end_round(now)
 
@@ -116,7 +116,7 @@ class KeyReadBack:
         else:
             self._retries.append(key)
         if self._timer is None:
-            self._timer = self._loop.at(0.0, self.advance)
+            self._timer = self._loop.at(0.0, self.advance)  # as soon as possible
 
     def _finish(self, result: bool | str) -> None:
         self.close()

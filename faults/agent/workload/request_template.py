@@ -53,9 +53,9 @@ class Template:
         """Serialize the request in the settings ``described``, for keys of ``key_length`` bytes."""
         described = dict(described)
         if "post" in described:
-            # Unquote a bare $number, so that it is sent as a JSON number. Then restore literal dollar signs
-            # as JSON escapes, which the placeholder pattern does not match.
+            # U+0001 (``_NUMBER``) marks a bare $number: unquote it, so that it is sent as a JSON number.
             text = json.dumps(_mark_numbers(described.pop("post"))).replace('"\\u0001"', "$number")
+            # U+0002 (``DOLLAR``) marks a literal "$": write it as a JSON escape, not as a placeholder.
             text = text.replace("\\u0002", "\\u0024")
             headers = described.get("headers") or {}
             if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
@@ -105,7 +105,7 @@ class Template:
             return self._format % key
         if self._key_only_count:
             return self._format % ((key,) * self._key_only_count)
-        # Content-Length changes with the number of digits in $number.
+        # Content-Length depends on $number: rebuild the format if it has more or fewer digits than before.
         if number >= self._next_power_of_ten or (
             number * 10 < self._next_power_of_ten and "number" in self._placeholders
         ):

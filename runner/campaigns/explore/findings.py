@@ -118,6 +118,7 @@ class Coverage:
         for fault in faults:
             row = self.faults.setdefault(fault.kind, FaultCoverage())
             row.injected += 1
+            # A fault that was cut short may have had no time to take effect, so it is not counted as a miss.
             if not fault.effective and fault.ended_by == "plan":
                 self.no_effect[fault.kind] = self.no_effect.get(fault.kind, 0) + 1
             if is_proved(fault):
@@ -127,8 +128,8 @@ class Coverage:
     def why_useless(self, kind: str, *, is_requested: bool) -> str:
         """Return why a kind of fault is not worth further attempts, or "".
 
-        A kind that mostly works stays, since overlapping faults can hide an effect. So does a requested kind
-        that has worked once.
+        A kind is dropped after ``MAX_MISSES`` injections without a verified effect. Since overlapping faults
+        can hide an effect, it is kept if it was verified at least as often, or once if the user requested it.
         """
         misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
         required_verifications = 1 if is_requested else misses

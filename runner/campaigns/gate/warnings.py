@@ -31,6 +31,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     """
     if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
+    # ``shares`` names the existing network that the trials of a series share, if any.
     if gate.reset and not any(series.shares for series in gate.series):
         yield "'reset' is not used: each trial starts a network of its own"
     for name in gate.rules.never:
@@ -40,6 +41,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     yield from without_faults(gate.series)
     if gate.brief:
         yield from _brief_warnings(gate)
+    # The remaining warnings concern ``slower``, the rule that compares recovery times with a baseline.
     if gate.rules.slower is None:
         return
     with_recovery = [

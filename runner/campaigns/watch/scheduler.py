@@ -60,6 +60,12 @@ class WatchScheduler:
         trials: Callable[[], TrialProcesses] = TrialProcesses,
         options: RunOptions | None = None,
     ) -> None:
+        """Prepare a watch; ``run`` starts it.
+
+        ``kept`` is the retention policy, ``words`` are arguments for the trial pool, and ``trials`` creates
+        the manager of trial processes. ``waits`` is called before each wait between trials, with its end,
+        reason and details.
+        """
         self._series = {s.name: s for s in series}
         self._history = history
         self._pace = pace
@@ -84,6 +90,7 @@ class WatchScheduler:
     def run(self) -> None:
         """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
         with locked(self._history.path, self._note) as lock, self._open_processes() as processes:
+            # Trial processes inherit the lock, so it stays held if a trial outlives this process.
             processes.inherited = (lock,)
             pool = TrialPool(processes, arguments=self._arguments, note=self._note)
             self._recover()
@@ -118,7 +125,8 @@ class WatchScheduler:
             run = RunDirectory(folder)
             trial = next_trial(list(self._series.values()), self._history.past_trials)
             result = read_result(trial, folder, message=LOST)
-            if result.counts or (run.has_journal and result.ended != "interrupt"):
+            is_conclusive = result.counts
+            if is_conclusive or (run.has_journal and result.ended != "interrupt"):
                 # Estimate the trial's end from the modification time of what it wrote last.
                 last = next(path for path in (run.verdict, run.journal, folder) if path.exists())
                 ended = min(self._now(), datetime.fromtimestamp(last.stat().st_mtime, UTC))
@@ -134,12 +142,13 @@ class WatchScheduler:
         ):
             self._refuse_full_disk()
             result = read_result(trial, new_folders[-1], message=ended.error_message)
-            result = replace(result, exit_code=ended.code) if ended.code >= 0 else result
+            if ended.code >= 0:  # a negative code is a signal
+                result = replace(result, exit_code=ended.code)
         return replace(result, outcome="violated") if ended.is_violated else result
 
     def _changes(self, result: Result) -> tuple[str, ...]:
         """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial."""
-        if not result.counts:
+        if not result.counts:  # inconclusive
             return ()
         series, current = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
         if series not in self._inputs:

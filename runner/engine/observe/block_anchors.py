@@ -18,6 +18,7 @@ REPEAT_S = 0.9
 @dataclass
 class _Anchor:
     point: Point
+    """The block's (height, hash)."""
     due: float
     """Only a request sent at or after this time checks the anchor."""
     attempts: int = 0
@@ -45,7 +46,7 @@ class Anchors:
         # At the limit, drop the second oldest anchor among those whose fault has ended.
         if len(self._anchors) >= MAX_ANCHORS and len(ended) > 1:
             del self._anchors[ended[1]]  # 'after: faults' needs the first fault's anchor
-        self._anchors[name] = _Anchor(point, t, attempts=1) if self._watched else _Anchor(point, inf)
+        self._anchors[name] = _Anchor(point, due=t, attempts=1) if self._watched else _Anchor(point, due=inf)
         self._reschedule()
 
     def fault_ended(self, name: str, t: float) -> None:
@@ -70,7 +71,8 @@ class Anchors:
             height, digest = anchor.point
             if anchor.due <= sent and height in hashes:
                 # The block has been read, so it loses its priority. Only a watched block is checked again.
-                anchor.due, anchor.attempts = sent + REPEAT_S if self._watched else inf, 0
+                anchor.due = sent + REPEAT_S if self._watched else inf
+                anchor.attempts = 0
                 if hashes[height] == digest:
                     confirmed.append(anchor.point)
         self._reschedule()
@@ -83,9 +85,9 @@ class Anchors:
         """
         if self.due > t:
             return None
-        return self._choose(
-            [anchor for anchor in self._anchors.values() if anchor.attempts and anchor.point[0] <= tip], t
-        )
+        # A point is (height, hash).
+        urgent = [anchor for anchor in self._anchors.values() if anchor.attempts and anchor.point[0] <= tip]
+        return self._choose(urgent, t)
 
     def routine_height(self, tip: int, t: float) -> int | None:
         """Choose, round-robin, the next pre-fault block that is due for a periodic re-read.
@@ -117,7 +119,8 @@ class Anchors:
             return None
         anchor = min(reversed(anchors), key=lambda candidate: (-candidate.attempts, candidate.queried))
         anchor.queried, anchor.attempts = t, max(0, anchor.attempts - 1)
-        return anchor.point[0]
+        height, _ = anchor.point
+        return height
 
     def _reschedule(self) -> None:
         self.due = min((anchor.due for anchor in self._anchors.values()), default=inf)

@@ -53,7 +53,8 @@ class TrafficMeasurement(Measurement):
         for name, occurrence in active.items():
             links, required = _links(phase, occurrence)
             if links:
-                self._searches.setdefault(name, _Search(name, links, required)).links = links
+                search = self._searches.setdefault(name, _Search(name, links, required))
+                search.links = links
         # A search is over once its fault has ended or is no longer present. It then polls one last time.
         for name, search in self._searches.items():
             end_s = active[name].end_s if name in active else phase.change.at_s
@@ -67,10 +68,11 @@ class TrafficMeasurement(Measurement):
         search.is_pending = True
         callback = partial(self._received, search, search.is_over)
         fields = {"key": search.occurrence, "of": search.links, "each": bool(search.required)}
+        # ``eye`` addresses the monitor process. A failed request counts as an empty reply.
         self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)
 
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
-        """Journal new senders or a first error, then finish the search or poll again.
+        """Journal new senders or a first error, then finish the search or schedule the next poll.
 
         ``was_last`` means that the request was sent after the fault had ended. The search also finishes once
         all required nodes have sent traffic, or any node if none is required.
@@ -100,6 +102,9 @@ class TrafficMeasurement(Measurement):
 def _links(phase: Phase, occurrence: PlannedOccurrence) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
     """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
     if required := occurrence.fault.required_traffic(occurrence.chosen):
-        return {"blocks": list(required), "cut": [[0, 1]]}, frozenset(required[0])
-    has_ports = "port_cut" in occurrence.fault.claims()
-    return phase.state_of(occurrence).get(PortCut.key) if has_ports else None, frozenset()
+        senders, receivers = required
+        # In the format of a cut, [0, 1] selects the links from the first block of nodes to the second.
+        return {"blocks": [senders, receivers], "cut": [[0, 1]]}, frozenset(senders)
+    if "port_cut" in occurrence.fault.claims():
+        return phase.state_of(occurrence).get(PortCut.key), frozenset()
+    return None, frozenset()

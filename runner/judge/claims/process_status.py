@@ -41,7 +41,8 @@ def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, In
     def verify_momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
         return _verify_momentary(index, occurrence, interval, claim)
 
-    return verify_lasting if claim in EXPECTED else verify_momentary
+    is_down_or_paused = claim in EXPECTED
+    return verify_lasting if is_down_or_paused else verify_momentary
 
 
 def _nodes(occurrence: Occurrence, interval: Interval) -> list[str]:
@@ -165,6 +166,7 @@ def _check_samples(
     claim. The agent's report alone is insufficient. A flap too short to be sampled is accepted if another
     interval of the occurrence was sampled.
     """
+    # The sampled state "none" means that the node had no process.
     allowed_states = {"down": ("none",), "paused": ("none", "stopped")}[claim]
     # Use only samples that were taken well within a period in which the model has the node down or paused.
     samples = [
@@ -206,21 +208,17 @@ def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tup
     """Check whether a paused node only appeared to run because its clock was being changed.
 
     Attaching or detaching ptrace wakes a stopped process inside the kernel, where it stops again as soon as
-    it gets a CPU. Until then /proc shows it as running. The next sample must show it stopped.
+    it gets a CPU. Until then /proc shows it as running. The next sample, if any, must show it stopped.
     """
     clocks = [
         (state.get("clocks") or {}).get(node)
         for state in index.model_timeline.states(t - LATE_S, t + SAMPLE_DELAY_S)
     ]
     clock_changed = any(clock != clocks[0] for clock in clocks)
-    return (
-        clock_changed
-        and next(
-            (process_state for sampled_at, process_state in samples if sampled_at > t + TOLERANCE_S),
-            "stopped",
-        )
-        == "stopped"
-    )
+    if not clock_changed:
+        return False
+    later_states = (process_state for sampled_at, process_state in samples if sampled_at > t + TOLERANCE_S)
+    return next(later_states, "stopped") == "stopped"
 
 
 def _was_faulted_again(
@@ -236,11 +234,10 @@ def _was_faulted_again(
     The agent must have reported it, and the next sample, if any, must agree.
     """
     report = _first_event(index, claim, node, t, t + REAPPLY_S)
-    return (
-        report is not None
-        and next((state for sampled_at, state in samples if sampled_at > float(report["t"])), allowed[0])
-        in allowed
-    )
+    if report is None:
+        return False
+    next_state = next((state for sampled_at, state in samples if sampled_at > float(report["t"])), None)
+    return next_state is None or next_state in allowed
 
 
 def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: ProcessClaim) -> bool:
@@ -253,10 +250,10 @@ def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: Proce
         for event in index.lifecycle_events
         if event.get("node") == node and event["t"] <= t + TOLERANCE_S
     ]
-    return (
-        next((kind for kind in reversed(earlier_kinds) if kind in ("started", "exited", "down")), "started")
-        == "started"
+    latest_kind = next(
+        (kind for kind in reversed(earlier_kinds) if kind in ("started", "exited", "down")), None
     )
+    return latest_kind in ("started", None)
 
 
 def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> bool:
@@ -313,7 +310,7 @@ def _verify_heal(
     Without later samples, the agent's report is accepted. A node that another fault keeps down or paused is
     checked once that fault ends.
     """
-    due_times = {node: _free_from(index, node, end) for node in nodes}
+    due_times = {node: _due_to_run_at(index, node, end) for node in nodes}
     if not nodes or None in due_times.values():
         return None, None, "another fault keeps the targets down or paused"
     resume_times = {
@@ -349,11 +346,12 @@ def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, sta
     return "its processes were still stopped" if sample.state == "stopped" else ""
 
 
-def _free_from(index: JournalIndex, node: str, end: float) -> float | None:
+def _due_to_run_at(index: JournalIndex, node: str, end: float) -> float | None:
     """Return the first time from ``end`` on at which the model has the node running, or None."""
     if index.model_timeline.status(end + TOLERANCE_S, node) == "running":
         return end
     later_changes = (change for change in index.model_timeline.changes if change.at > end + TOLERANCE_S)
+    # A state's ``status`` lists only the nodes that are down or paused.
     return next((change.at for change in later_changes if node not in change.state.get("status", {})), None)
 
 
@@ -381,7 +379,8 @@ def _restored_early(
         return None
     if claim == "paused":
         return due if _first_event(index, "resumed", node, start, due) else None
-    return due if verify_new_processes(index, node, start, due)[0] else None
+    has_new_processes, _ = verify_new_processes(index, node, start, due)
+    return due if has_new_processes else None
 
 
 def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
@@ -453,14 +452,14 @@ def _verify_momentary(
     last_start = max(start_times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
     return ClaimResult(
-        verified,
-        verified or None,
-        last_start,
-        last_start,
-        tuple(evidence),
-        reason,
-        reason,
-        REMEDY if overlap_reason else "",
+        effective=verified,
+        healed=verified or None,
+        effective_at=last_start,
+        healed_at=last_start,
+        evidence=tuple(evidence),
+        why=reason,
+        why_left=reason,
+        remedy=REMEDY if overlap_reason else "",
     )
 
 
@@ -477,7 +476,7 @@ class ProcessMeasurement(Measurement):
                 )
 
     def _sample(self, nodes: list[str]) -> None:
-        """Request the state of the nodes' processes, and journal it."""
+        """Request the nodes' process states from the monitor process (``eye``), and journal them."""
         response = self._run.fleet.request("processes", eye=True, nodes=nodes)
         emit(
             self._run.write, ProcessesEvent, nodes=response["nodes"], at=self._run.journalled(response["at"])

@@ -355,6 +355,7 @@ class SampleMerger:
         samples, self._waiting = self._waiting, {}
         if len(self._hosts) == 1:
             return dict(samples[self._hosts[0]])
+        # Presetting ``sockets`` and ``reach`` to None excludes them from the loop below.
         merged: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
         for sample in samples.values():  # merge the per-node fields
             for key, value in sample.items():

@@ -101,9 +101,9 @@ def _decode(code: bytes, start: int) -> Instruction:
         immediate_size = full_immediate_size
     elif opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
         operand_size = 1 if opcode == 0xF6 else full_immediate_size
-        is_test = code[cursor] >> 3 & 7 < 2  # the reg field of ModRM selects the operation
+        is_test = ((code[cursor] >> 3) & 7) < 2  # the reg field of ModRM selects the operation
         immediate_size = operand_size if is_test else 0
-    elif not (opcode in _PLAIN or (opcode < 0x40 and opcode & 7 < 4)):
+    elif not (opcode in _PLAIN or (opcode < 0x40 and (opcode & 7) < 4)):
         # Not one of the arithmetic instructions on registers and memory.
         raise RelocationError(f"unsupported opcode {opcode:02x}")
     operands_size, is_rip_relative = _operands(code, cursor)
@@ -121,7 +121,7 @@ def _operands(code: bytes, modrm_offset: int) -> tuple[int, bool]:
         return 1, False
     # Modes 0, 1 and 2 have a displacement of 0, 1 and 4 bytes.
     if rm_field == 4:  # a SIB byte follows
-        has_no_base = mode == 0 and code[modrm_offset + 1] & 7 == 5
+        has_no_base = mode == 0 and (code[modrm_offset + 1] & 7) == 5
         return 2 + (4 if has_no_base else (0, 1, 4)[mode]), False
     if mode == 0 and rm_field == 5:  # RIP plus a 32-bit displacement
         return 5, True

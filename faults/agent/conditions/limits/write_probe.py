@@ -65,6 +65,7 @@ class WriteProbe:
         """Report the result unless a timeout has already done so, and reap the child."""
         if self._timer:
             self._timer.cancel()
+            # This reason is used only if the child exited without sending all of its timestamps.
             self._report("the process of the test write was killed")
         self._loop.forget(self._pidfd)
         os.close(self._pidfd)

@@ -51,6 +51,7 @@ class QdiscTrees:
     def __init__(self) -> None:
         self._netlink = Netlink(buffer=1 << 20)
         self._installed: dict[int, dict[int, Impairment]] = {}
+        """Interface index → class number → impairment."""
         self._snapshot: dict[tuple[int, int], Qdisc] = {}
         """Snapshot of the qdiscs as the kernel reported them, by interface and parent."""
 
@@ -130,7 +131,11 @@ class QdiscTrees:
         for link in list(self._installed if links is None else links):
             if self._installed.pop(link, None) is not None:
                 self._delete(netlink.delete_qdisc(link, handle=ROOT))
-        self._snapshot = {key: qdisc for key, qdisc in self._snapshot.items() if key[0] in self._installed}
+        self._snapshot = {
+            (link, parent): qdisc
+            for (link, parent), qdisc in self._snapshot.items()
+            if link in self._installed
+        }
 
     def snapshot(self) -> None:
         """Snapshot the current qdiscs as the reference for ``check``."""
@@ -208,7 +213,7 @@ def delete_root(socket_: Netlink, link: int) -> str | None:
 
 def leaf_of(condition: Impairment) -> tuple[str, bytes]:
     """Return the kind and encoded options of a class's leaf qdisc."""
-    if not any(condition[:6]):  # only the rate is set
+    if not (condition.delay_s or condition.jitter_s or condition.per_packet):  # only the rate is set
         return "bfifo", u32(condition.backlog_bytes)
     packet_limit = _NETEM_PACKETS
     if condition.rate_bit_s:  # bandwidth-delay product plus the rate limiter's backlog

@@ -14,7 +14,7 @@ _COPIES = 3  # header copies, so that a corrupted packet can still be identified
 _COPY_BYTES = HEAD.size + 4
 LEAST = _COPIES * _COPY_BYTES
 """The smallest packet, in bytes."""
-_SKIPPED = 0.4  # initial fraction of a packet train to ignore: the token bucket may still be full
+_BURST_FRACTION = 0.4  # initial fraction of a packet train to ignore: the token bucket may still be full
 _QUANTILES = {"min": 0.0, "median": 0.5, "p90": 0.9, "max": 1.0}
 
 
@@ -89,6 +89,7 @@ def packet(head: bytes, size: int) -> bytes:
 
 def parse_header(data: bytes) -> bytes | None:
     """Return the first header copy with a valid CRC, or None if there is none."""
+    # The first ``LEAST`` bytes hold several copies of the header, so that one survives corruption.
     for start in range(0, LEAST, _COPY_BYTES):
         header, crc = data[start : start + HEAD.size], data[start + HEAD.size : start + _COPY_BYTES]
         if len(crc) == 4 and zlib.crc32(header) == int.from_bytes(crc, "big"):
@@ -109,7 +110,7 @@ def _throughput(train: list[tuple[float, int]]) -> int | None:
     if not train:
         return None
     (first_at, _), (last_at, _) = train[0], train[-1]
-    burst_end = first_at + _SKIPPED * (last_at - first_at)
+    burst_end = first_at + _BURST_FRACTION * (last_at - first_at)
     counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= burst_end]
     if len(counted) < 5:
         return None

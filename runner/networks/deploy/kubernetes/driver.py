@@ -212,7 +212,8 @@ class DeployedPods(KubernetesDriver):
         An agent on a new host would not know either.
         """
         described = super()._described(node)
-        # A late node's network namespace exists already, so faults apply from its first packet.
+        # A node that awaits a ``start`` step already has a pod with a network namespace. Let the agent find
+        # that pod, so that faults apply from the node's first packet.
         if node.name in self._not_started:
             described["find"] = {"pod": self._pods[node.name].host_uid}
         else:
