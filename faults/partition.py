@@ -178,6 +178,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         if self.shape == "bridge":
             bridge = self._choose_bridge(candidates, pool)
             candidates = [n for n in candidates if n not in participants.whole(bridge)]
+        # The clients of one participant may be in different zones, so each is placed separately.
         if self.shape == "zones":
             candidates = selected_clients(candidates)
         sides = (
@@ -374,13 +375,12 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return None
         names: Sequence[str] = list(self.sides or ())
         if self.shape is not None:
-            # A string stands for one side per letter.
             names = {
-                "thirds": "abc",
+                "thirds": ["a", "b", "c"],
                 "minority": ["small", "big"],
                 "min_cut": ["small", "big"],
                 "majorities_ring": [RING],
-            }.get(self.shape, "ab")
+            }.get(self.shape, ["a", "b"])
         return frozenset(names) | {BRIDGE}
 
     def claims(self) -> frozenset[str]:

@@ -296,7 +296,9 @@ class Clocks:
                     self._verified_at[node] = now()
             done(rows_by_node, error)
 
-        self._worker.ask(lambda: {target[0]: tracer.measure(*target) for target in targets}, on_result)
+        self._worker.ask(
+            lambda: {name: tracer.measure(name, inode, pids) for name, inode, pids in targets}, on_result
+        )
 
     def close(self) -> None:
         """Stop the clock tracer, which restores all remaining clocks."""

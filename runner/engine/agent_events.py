@@ -196,7 +196,7 @@ class AgentEvents:
         if name == "place" and event["why"] != "found":
             self._live.if_reachable(self._live.logs.follow)
         self._journal(self._live.logs.with_crash_line(event))
-        if name == "lease":
+        if name == "lease":  # the lease has expired
             self._live.lease_ended()
 
     def _set_alive(self, event: Mapping[str, Any], alive: bool) -> None:

@@ -34,8 +34,8 @@ class EarlyEnd:
     """Checks every second whether the verdict is certain, backing off after false alarms."""
 
     def __init__(self, early: EarlyEndMode, scenario: Scenario, watch: LiveJudge) -> None:
-        self._early, self._scenario, self._watch = early, scenario, watch
-        self._next = 0.0
+        self._mode, self._scenario, self._watch = early, scenario, watch
+        self._next_check_at = 0.0
         self._every_s = EVERY_S
 
     def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
@@ -44,9 +44,9 @@ class EarlyEnd:
         The live statuses serve as a cheap filter, and the full judge then confirms the result. ``now`` is on
         the run clock and ``at`` on the timeline; ``events`` is the journal so far.
         """
-        if not self._early or now < self._next:
+        if not self._mode or now < self._next_check_at:
             return ""
-        self._next = now + self._every_s
+        self._next_check_at = now + self._every_s
         pending = self._watch.pending(now)
         # A violation can be final only for an ``always`` expectation or in a window that has closed.
         violated = [
@@ -58,7 +58,7 @@ class EarlyEnd:
         closes_s = closes_at(plan, ())
         are_windows_finished = self._are_recovery_windows_finished(pending)
         # Only the mode ``decided`` may end a run that has no violation.
-        are_faults_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
+        are_faults_over = self._mode == "decided" and closes_s is not None and at > closes_s + AFTER_S
         seems_decided = are_windows_finished and are_faults_over
         if not (violated or seems_decided):
             return ""
@@ -81,8 +81,8 @@ class EarlyEnd:
         return are_all_opened and all(status.state in ("held", "closed") for status in windows)
 
 
-def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:
-    """Return whether waiting cannot change the verdict, ``quiet_s`` after the last fault has ended."""
+def _is_certain(verdict: Verdict, timeline_s: float, since_faults_s: float) -> bool:
+    """Return whether waiting cannot change the verdict, ``since_faults_s`` after the last fault's end."""
     recovery_expectations = (
         expectation for expectation in verdict.expectations if expectation.phase == "after"
     )
@@ -95,13 +95,13 @@ def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:
     unverified = [fault for fault in verdict.faults if not is_proved(fault)]
     no_effect = [fault for fault in unverified if not fault.effective]
     # A heal that is not complete, or the effect of a recent fault, may still be observed.
-    if any(fault.healed is False for fault in verdict.faults) or not all(
-        _is_past(fault, timeline_s) for fault in no_effect
-    ):
+    if any(fault.healed is False for fault in verdict.faults):
+        return False
+    if not all(_is_past(fault, timeline_s) for fault in no_effect):
         return False
     # A fault without a proved effect settles the verdict. If only the evidence of heals is missing, wait
     # ``HEAL_EVIDENCE_S`` for it.
-    return not unverified or bool(no_effect) or quiet_s > HEAL_EVIDENCE_S
+    return not unverified or bool(no_effect) or since_faults_s > HEAL_EVIDENCE_S
 
 
 def _is_past(fault: FaultVerdict, timeline_s: float) -> bool:

@@ -74,11 +74,13 @@ def digest(path: str, *, folder_bytes: float = math.inf) -> str:
             rows = []
             for file in members(path):
                 size = os.path.getsize(file)
-                rows.append((os.path.relpath(file, path), _sha256(file, read=size <= folder_bytes)))
-                folder_bytes -= size if size <= folder_bytes else 0
-            return _stretched(json.dumps(rows))
-        is_short = os.path.getsize(path) < SECRET_BYTES and not is_program(path)
-        return _stretched(_sha256(path)) if is_short else _sha256(path)
+                fits_budget = size <= folder_bytes
+                rows.append((os.path.relpath(file, path), _sha256(file, read=fits_budget)))
+                if fits_budget:
+                    folder_bytes -= size
+            return _scrypt_hash(json.dumps(rows))
+        may_be_password = os.path.getsize(path) < SECRET_BYTES and not is_program(path)
+        return _scrypt_hash(_sha256(path)) if may_be_password else _sha256(path)
     except OSError:
         return ""
 
@@ -92,7 +94,7 @@ def _sha256(path: str, *, read: bool = True) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _stretched(text: str) -> str:
+def _scrypt_hash(text: str) -> str:
     """Hash a text with scrypt, so that a short secret cannot be guessed quickly from its hash."""
     return hashlib.scrypt(text.encode(), salt=b"seatrial input", n=1 << 13, r=8, p=1, dklen=32).hex()
 
@@ -107,7 +109,7 @@ def _stamp(path: str) -> _Stamp:
 
 def _variable_digests(names: list[str]) -> dict[str, str]:
     """Hash the variables that are set. Any of them may be a password, so the hashes are stretched."""
-    return {name: _stretched(json.dumps([name, os.environ[name]])) for name in names if name in os.environ}
+    return {name: _scrypt_hash(json.dumps([name, os.environ[name]])) for name in names if name in os.environ}
 
 
 class InputHashes:
@@ -116,9 +118,9 @@ class InputHashes:
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
         self._digests: dict[tuple[str, _Stamp], str] = {}
-        self.files = self._read()
+        self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
         self._initial = dict(self.files)
-        self._stamps = dict(self._digests.keys())
+        self._initial_stamps = dict(self._digests.keys())
         names = shell_variables(scenario)
         self.variables = _variable_digests(names) if names else None
 
@@ -143,7 +145,7 @@ class InputHashes:
             if path in current_files and current_files[path].kind == "program":
                 self.files[path] = replace(file, replaced=current_files[path].digest != file.digest)
             else:
-                written = _stamp(path) != self._stamps.get(path)
+                written = _stamp(path) != self._initial_stamps.get(path)
                 is_unchanged = self._initial.get(path) == file == current_files.get(path)
                 self.files[path] = replace(file, written=written, rewritten=written and is_unchanged)
         with suppress(DirectoryError):  # the run reports a lost directory when it writes its verdict

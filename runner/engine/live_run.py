@@ -95,6 +95,11 @@ class LiveRun:
         early: EarlyEndMode = "",
         clock: RunClock | None = None,
     ) -> None:
+        """Create the components; ``bring_up`` starts the network.
+
+        ``led`` means that an external client controls the run, and ``stays`` that the network is always kept
+        afterwards. ``early`` selects when the run may end before its plan does.
+        """
         self._scenario = plan.scenario
         graces = journal_entries.startup_graces(plan.scenario.network).values()
         self._start_wait_s = MAX_START_WAIT_S + max(graces, default=0.0)
@@ -344,7 +349,7 @@ class LiveRun:
             self._start_observing()
             self.reachability.watch(self.scheduler.plan, restart=True)
             self.agent_events.has_moved_node = False
-        if self.clock.zero is None:
+        if self.clock.zero is None:  # the steady state has not been reached
             self._steady_state.check()
         else:
             self._advance_timeline()
@@ -357,6 +362,7 @@ class LiveRun:
         link = self.driver.link
         if not link.reachable:
             return
+        # ``link.awaited`` has the hosts whose reconnection is awaited now; ``agent_events`` lags behind.
         hosts_with_unprocessed_return = self.agent_events.unreachable_hosts - link.awaited
         if hosts_with_unprocessed_return:
             return
@@ -425,6 +431,7 @@ class LiveRun:
 
     def _set_quiet(self, quiet: bool) -> None:
         """Enter or leave a quiet period, in which the heartbeats and the event loop slow down."""
+        # While quiet, repeat the call: heartbeats stay slow only as long as they all pass.
         if quiet or self._is_quiet:
             self._is_quiet = quiet
             self.if_reachable(lambda: self.reachability.set_quiet(quiet))
@@ -435,7 +442,7 @@ class LiveRun:
         ``result.step`` names a step that could not start or complete, and ``result.unmet`` gives the reason.
         That aborts the run; on a network that was kept after its run, it only cancels the step.
         """
-        if self.clock.zero is None:
+        if self.clock.zero is None:  # the timeline has not started
             return
         result = self.triggers.evaluate(self.scheduler.plan)
         if result.step and self.finished_plan is not None:  # a kept network has no run to abort
@@ -566,7 +573,8 @@ class LiveRun:
     def heal(self) -> list[str]:
         """Heal the network; describe anything left unhealed."""
         try:
-            emit(self.write, HealEvent, why=self._end_reason[0])
+            end_reason, _ = self._end_reason
+            emit(self.write, HealEvent, why=end_reason)
             unhealed = heal(self) if self.is_up else []
         finally:
             self._observed_until = self.clock.now()

@@ -74,12 +74,12 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
     elif without_layer:
         parts.append(Part(all_layers, only=frozenset(without_layer)))
     # An exempt client that is targeted without its partner cannot be checked, which must show as a gap.
-    if unpartnered := _named_alone(view, targets, exempt):
+    if unpartnered := _targeted_without_partner(view, targets, exempt):
         parts.append(Part(view, only=unpartnered, lacks=fact))
     return parts
 
 
-def _named_alone(view: View, targets: Targets, exempt: frozenset[str]) -> frozenset[str]:
+def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[str]) -> frozenset[str]:
     """Return the exempt clients that the check targets explicitly, without any of their partners.
 
     A client is exempt if a partner, another client of its participant, reports the fact for it.

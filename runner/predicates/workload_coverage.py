@@ -63,7 +63,7 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
         return Evidence(gaps=(gap,))
     if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
-    queried_nodes = _nodes_to_control(load, lookup)
+    queried_nodes = _self_test_nodes(load, lookup)
     gaps = []
     if failed := [node for node in queried_nodes if controls.rejects_unsent.get(node) is False]:
         text = f"'{lookup}' found a key that was never sent at {names(failed)}"
@@ -74,11 +74,11 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
     return extended(evidence, gaps=gaps)
 
 
-def _nodes_to_control(load: WorkloadHistory, lookup: str) -> Collection[str]:
+def _self_test_nodes(load: WorkloadHistory, lookup: str) -> Collection[str]:
     """Return the nodes at which a lookup must reject a key that was never sent."""
     if lookup == "read":
         return load.reads.times_by_reader
-    # A block scan needs no such control, because the key itself must appear in a block.
+    # A block scan needs no such self-test, because the key itself must appear in a block.
     return () if load.scans_blocks else load.node_read_backs
 
 
@@ -120,11 +120,13 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
     if not load.run_has_finished:
         return evidence
     gaps, caveats = [], []
+    _, span_end = span
     # Every stream must last as long as the longest one, and until the end of the last fault.
-    required_until = min(span[1], max(load.stopped, view.memory.loads.last_fault_end))
+    required_until = min(span_end, max(load.stopped, view.memory.loads.last_fault_end))
     for stream in load.streams.values():
         last_sent = stream.due(stream.sent - 1)
-        if last_sent + stream.every + STOPPED_S < required_until:
+        next_due = last_sent + stream.every
+        if next_due + STOPPED_S < required_until:
             gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last_sent)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
         requests = load.during[fault]
@@ -145,8 +147,9 @@ def sending_remedy(load: WorkloadHistory) -> str:
 
 def faults_within(view: View, span: Span) -> dict[str, Span]:
     """Return the part of each fault that lies in ``span``, unless it is shorter than ``SHORTEST_FAULT_S``."""
+    span_start, span_end = span
     parts = {
-        name: (max(start, span[0]), min(end, span[1]))
+        name: (max(start, span_start), min(end, span_end))
         for name, (start, end) in view.memory.loads.faults.items()
     }
     return {

@@ -41,11 +41,13 @@ class Factor:
     @property
     def is_exact(self) -> bool:
         """Whether the numbers can stand for the values. ``1.10`` and ``007`` would lose their spelling."""
-        spellings = (
-            (text, (f"{number:.0f}", repr(number), f"{number:f}".rstrip("0")))
+        if self.unit:
+            return True
+        # The usual spellings of a number: as an integer, in its shortest form, and without an exponent.
+        return all(
+            text in (f"{number:.0f}", repr(number), f"{number:f}".rstrip("0"))
             for text, number in self.numbers.items()
         )
-        return bool(self.unit) or all(text in usual_spellings for text, usual_spellings in spellings)
 
     @property
     def column(self) -> str:
@@ -62,12 +64,13 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
     """Build a factor from a parameter's distinct values; an empty string means unset."""
     distinct = dict.fromkeys(texts)
     parsed = {text: _parse_number(text) for text in distinct if text}
-    units = {number[1] for number in parsed.values() if number}
+    units = {value_unit for _, value_unit in filter(None, parsed.values())}
     # The parameter is numeric only if every value parses as (number, unit), and all share one unit.
     if parsed and all(parsed.values()) and len(units) == 1:
         numbers = {text: number[0] for text, number in parsed.items() if number}
-        # Two spellings of one plain number, such as 1.1 and 1.10, are labels.
-        if (unit := units.pop()) or len(set(numbers.values())) == len(numbers):
+        unit = units.pop()
+        # Without a unit, two spellings of one number, such as 1.1 and 1.10, are labels (versions).
+        if unit or len(set(numbers.values())) == len(numbers):
             # The unset value has no number, and sorts first.
             ordered = sorted(distinct, key=lambda value: numbers.get(value, -1e300))
             return Factor(name, tuple(ordered), numbers, unit)

@@ -148,7 +148,9 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
 def _collect_targets(names: tuple[str, ...], raw: Any, loc: Loc, context: Context) -> None:
     """Record each name in a node selector as a reference."""
     for index, name in enumerate(names):
-        if not ("lists" in loc and "$" in str(name)):  # ``node_variables`` checks these for each node
+        # Under ``lists``, a name may contain a variable. ``node_variables`` checks it for each node instead.
+        has_node_variable = "lists" in loc and "$" in str(name)
+        if not has_node_variable:
             context.mention("target", name, (*loc, index) if isinstance(raw, list) else loc)
 
 

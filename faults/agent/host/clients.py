@@ -212,11 +212,11 @@ class SocketChannel:
         # ``_ID`` matches only a leading ``id`` key, so other requests are re-encoded. An ID that needs more
         # than ``_ID_BITS`` leaves no room for the connection number, and is passed on without it.
         match = _ID.match(line)
-        if match is None or int(match[1]) >> _ID_BITS:
+        if match is None or (int(match[1]) >> _ID_BITS) != 0:
             line = _with_id_first(line)
             match = _ID.match(line)
-        if match and not int(match[1]) >> _ID_BITS:
-            request_id = int(match[1]) | self._connection_number << _ID_BITS
+        if match and (int(match[1]) >> _ID_BITS) == 0:
+            request_id = int(match[1]) | (self._connection_number << _ID_BITS)
             line = b'{"id": %d%s' % (request_id, line[match.end() :])
         self._on_line(line)
 

@@ -237,6 +237,7 @@ def boot_id() -> str:
 
 
 def _close_inherited_locks() -> None:
+    """Close the lock descriptors in a forked child, so that it cannot keep its parent's locks held."""
     for fd in _lock_fds:
         with contextlib.suppress(OSError):
             os.close(fd)

@@ -22,7 +22,7 @@ RUNNING, STOPPED, NONE = "running", "stopped", "none"
 _RUNTIME_INIT_COMM = f"({RUNTIME_INIT_PREFIX}".encode()
 _READ_FLAGS = os.O_RDONLY | os.O_CLOEXEC
 _MAX_STAT_BYTES = 1024
-_TICKS = os.sysconf("SC_CLK_TCK")
+_TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _SETTLED_S = 2.0
 """A younger process may still have its parent's environment."""
 _non_auxiliary: dict[str, int] = {}
@@ -60,7 +60,7 @@ class ProcessSummary(NamedTuple):
             return None
         # ``oldest`` counts ticks since boot, including system suspends, which the monotonic clock leaves out.
         suspended_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
-        return self.oldest / _TICKS - suspended_s
+        return self.oldest / _TICKS_PER_S - suspended_s
 
 
 _NO_PROCESSES = ProcessSummary(NONE, None)
@@ -78,9 +78,9 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
     } | {own_inode}
     # A node with a private namespace and no cgroup owns every process in that namespace.
     summaries = {
-        node.identity[1]: _NO_PROCESSES
+        inodes[node.name]: _NO_PROCESSES
         for node in nodes
-        if not node.group and node.identity[1] not in shared_inodes
+        if not node.group and inodes[node.name] not in shared_inodes
     }
     _scan_processes(summaries)
     # The other nodes are identified by their cgroup, or by the PIDs that the agent has listed.
@@ -146,7 +146,10 @@ def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
 
 def _summarize_listed(node: WatchedNode) -> ProcessSummary:
     """Summarize a node in a shared namespace: the processes that the agent has named, until they exit."""
-    summary, previous, alive = _NO_PROCESSES, _listed_processes.get(node.name, {}), {}
+    summary = _NO_PROCESSES
+    # Both map a PID to its start time.
+    previous = _listed_processes.get(node.name, {})
+    alive = {}
     for pid in {*previous, *node.pids}:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
             updated, started = _add_stat(summary, file.read(_MAX_STAT_BYTES))
@@ -179,7 +182,7 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     finally:
         os.close(fd)
     updated, started = _add_stat(summary, stat)
-    # That check reads the process's environment, so it is skipped if the process makes no difference.
+    # ``_is_auxiliary`` reads the process's environment, so skip it if the process makes no difference.
     return summary if updated != summary and _is_auxiliary(pid, started) else updated
 
 
@@ -212,7 +215,7 @@ def _is_auxiliary(pid: str, started: int) -> bool:
         if AUXILIARY in file.read(1 << 16):
             return True
     # Cache the result only for an older process: a young one may still have its parent's environment.
-    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS
+    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS_PER_S
     if age_s > _SETTLED_S:
         _non_auxiliary[pid] = started
     return False

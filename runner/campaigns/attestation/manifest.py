@@ -141,7 +141,8 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
         if is_covered or _is_core(subpath) or (known is not None and subpath in known.files):
             _hash_file(content, subpath, run_metadata)
         else:
-            content.uncovered.append(subpath if is_file or not (path / subpath).is_dir() else f"{subpath}/")
+            is_folder = not is_file and (path / subpath).is_dir()
+            content.uncovered.append(f"{subpath}/" if is_folder else subpath)
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
     if is_gate:
@@ -232,7 +233,8 @@ def is_intact(file: Path) -> bool:
     file = file.absolute()
     for folder in file.parents[:3:2]:  # its own folder, then the gate's if the file is in trials/RUN/
         with suppress(ManifestError, KeyError):
-            recorded_hash = read(folder)[0].files[file.relative_to(folder).as_posix()]
+            manifest, _ = read(folder)
+            recorded_hash = manifest.files[file.relative_to(folder).as_posix()]
             if recorded_hash == hashlib.sha256(read_bounded(file) or b"").hexdigest():
                 return True
     return False

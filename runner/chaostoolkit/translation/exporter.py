@@ -219,7 +219,7 @@ class _Export:
         ):
             return {}
         anchor_step = next(s for s in self.scenario.timeline if s.name == step.at.name)
-        start = without(step, anchor_step)
+        start = without(step, anchor_step)  # the same time, relative to that step's own anchor
         return None if start is None or start.name in self.sequential_steps else {"at": str(start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:

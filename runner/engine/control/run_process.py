@@ -74,11 +74,11 @@ class RunProcess(ControlClient):
                 text = self._stderr.read().decode(errors="replace").strip()
             self._last_error_line = text.rpartition("\n")[2] or self._last_error_line
         finally:
-            self.stop("")
+            self.stop("")  # closes the pipe to the child's stdin
             self._exited.set()
 
     def _receive(self, message: Mapping[str, Any]) -> None:
-        """Record the run directory or the outcome from a child's message, and print its note."""
+        """Record the run directory or the outcome (``over``) from a child's message, and print its note."""
         self.run = Path(message.get("run", self.run))
         self.outcome = message.get("over", self.outcome)
         if "note" in message:

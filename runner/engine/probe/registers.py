@@ -8,14 +8,14 @@ from typing import Any
 from faults.agent.workload.register_operations import CAS, OK, WRITE
 from runner.workload.register_history import RegisterHistory
 
-_ONE_CLOCK = {"host": "", "offset_s": 0.0, "error_s": 0.0}
+_ZERO_OFFSET_CLOCK = {"host": "", "offset_s": 0.0, "error_s": 0.0}
 
 
 def register_problems(results: Sequence[Mapping[str, Any]], *, has_cas: bool) -> dict[str, str]:
     """Map ``send``, ``read`` and ``cas`` to their problems, given one node's entries of ``load`` events."""
     history = RegisterHistory("", has_cas)
     for result in results:
-        history.record("", 0, result.get("operations", ()), _ONE_CLOCK)
+        history.record(node="", stream=0, rows=result.get("operations", ()), clock=_ZERO_OFFSET_CLOCK)
     reasons = {
         reason for result in results for kind in ("refused", "unknown") for reason in result.get(kind, ())
     }

@@ -52,8 +52,11 @@ class _Flow:
         """
         common_samples = self.counts.keys() & other.counts.keys()
         consecutive = [i for i in common_samples if i + 1 in common_samples]
+        if not consecutive:
+            return False
+        latest_sample = max(common_samples)
         # Very small byte counts (below ``LEAST``) often match by chance.
-        if not consecutive or min(sum(end.counts[max(common_samples)]) for end in (self, other)) < LEAST:
+        if min(sum(end.counts[latest_sample]) for end in (self, other)) < LEAST:
             return False
         # The counts are (acknowledged, received), so each must not exceed the other end's opposite count.
         return all(
@@ -71,10 +74,11 @@ class NatTraffic:
     """
 
     def __init__(self, cuts: Mapping[str, Any], unlisted: Collection[str] = ()) -> None:
-        self._block = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
-        self._cut = {frozenset(link[:2]) for link in cuts["cut"]}
+        # ``blocks`` lists the nodes of each side. Each ``cut`` entry begins with the indexes of two sides.
+        self._side_by_node = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
+        self._cut_side_pairs = {frozenset(link[:2]) for link in cuts["cut"]}
         self._unlisted = frozenset(unlisted)
-        self._samples = 0
+        self._sample_count = 0
         self._complete: set[int] = set()
         """The numbers of the samples that cover every host."""
         self._flows: dict[tuple[str, str, int], dict[str, dict[tuple[int, str], _Flow]]] = {}
@@ -99,7 +103,7 @@ class NatTraffic:
         marks its nodes and ports as connected.
         """
         if is_complete:
-            self._complete.add(self._samples)
+            self._complete.add(self._sample_count)
         rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
         for protocol in rows:
             for node, direction, port, client_port, address, *counts in rows[protocol]:
@@ -108,8 +112,8 @@ class NatTraffic:
                 if is_active or direction != "across":
                     flows = self._flows.setdefault((protocol, direction, port), {}).setdefault(node, {})
                     flow = flows.setdefault((client_port, address), _Flow(client_port))
-                    flow.counts[self._samples] = tuple(counts)
-        self._samples += 1
+                    flow.counts[self._sample_count] = tuple(counts)
+        self._sample_count += 1
         self._record_known_addresses(reply)
         self._udp_errors.update(reply.get("udp_errors", ()))
         self._closed.update(map(tuple, reply.get("closed", ())))
@@ -130,11 +134,12 @@ class NatTraffic:
         for (protocol, direction, port), clients in sorted(self._flows.items()):
             servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
             for a, b in self._separated(clients, servers):
-                pair_and_flows = (a, b), clients[a].values(), servers[b].values()
-                if self._may_join(protocol, direction, port, *pair_and_flows):
+                if self._may_be_connected(
+                    protocol, direction, port, (a, b), sent=clients[a].values(), received=servers[b].values()
+                ):
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         # A node whose UDP packets cannot be counted may have such a flow, unless it used known addresses.
-        for a, b in self._separated(self._udp_errors.keys() - self._connected, self._block):
+        for a, b in self._separated(self._udp_errors.keys() - self._connected, self._side_by_node):
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
         return self._short_lived_bypasses()
 
@@ -145,16 +150,17 @@ class NatTraffic:
         """
         # If any traffic across the partition used known addresses, those are the addresses that the nodes
         # use.
-        if self._connected or any(any(self._separated([a], [b])) for a, b, _ in self._closed if b):
+        known_pairs = ((node, peer) for node, peer, _ in self._closed if peer)
+        if self._connected or any(any(self._separated([node], [peer])) for node, peer in known_pairs):
             return []
         for node, port in sorted((node, port) for node, peer, port in self._closed if peer is None):
-            for a, b in self._separated([node], self._block):
+            for a, b in self._separated([node], self._side_by_node):
                 # One of the two must be able to have a public address that Seatrial does not know.
                 if not self._unlisted.isdisjoint((a, b)):
                     return [(a, b, SHORT_LIVED.format(node=a, port=port))]
         return []
 
-    def _may_join(
+    def _may_be_connected(
         self,
         protocol: str,
         direction: str,
@@ -174,13 +180,16 @@ class NatTraffic:
         """
         on_known_addresses = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
         uses_known_addresses = on_known_addresses.issuperset(pair)
-        # Nodes that use known addresses may have a second path, unless all their addresses are known. Even
-        # then, flows that only appear during the partition look like a fallback to a further address.
+        # Unidentified flows are attributed to external peers only if the two nodes use known addresses, have
+        # no unlisted ones, and had such a flow from the start. A flow that appears only during the partition
+        # looks like a fallback to another address.
         is_in_first_sample = any(0 in flow.counts for flow in chain(sent, received))
-        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair) and is_in_first_sample
+        leads_to_external_peers = (
+            uses_known_addresses and self._unlisted.isdisjoint(pair) and is_in_first_sample
+        )
         if (
             protocol == "TCP"
-            and not is_external
+            and not leads_to_external_peers
             and any(outgoing.mirrors(incoming) for outgoing, incoming in product(sent, received))
         ):
             return True
@@ -192,7 +201,7 @@ class NatTraffic:
         if direction == "across":  # normally dropped, so only the source port is evidence
             return bool(shared_source_ports) and not uses_known_addresses
         # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
-        is_ruled_out = uses_known_addresses if protocol == "TCP" else is_external
+        is_ruled_out = uses_known_addresses if protocol == "TCP" else leads_to_external_peers
         return bool(sent and received) and not is_ruled_out
 
     def _separated(
@@ -200,5 +209,8 @@ class NatTraffic:
     ) -> Iterator[tuple[str, str]]:
         """Yield the pairs that the partition separates in either direction."""
         for a, b in product(sorted(first_nodes), sorted(second_nodes)):
-            if a != b and frozenset((self._block.get(a), self._block.get(b))) in self._cut:
+            if (
+                a != b
+                and frozenset((self._side_by_node.get(a), self._side_by_node.get(b))) in self._cut_side_pairs
+            ):
                 yield a, b

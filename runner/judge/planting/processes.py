@@ -16,7 +16,7 @@ _AFTER_START_S = 0.05
 
 
 def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Make a node stop responding to queries and requests. Its process and connections stay."""
+    """Edit a journal so that a node stops responding from ``at`` on. Its process and connections stay."""
     states = [(t, bool(state.answers and state.facts)) for t, state in samples.replay(events, [node])]
     began = next((t for t, responds in states if responds and t >= at), None)
     if began is None:
@@ -31,7 +31,7 @@ def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
 
 
 def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Planted | NotPlanted:
-    """Make a node's program exit at ``at``, or as soon afterwards as it runs.
+    """Edit a journal so that a node's program exits at ``at``, or as soon afterwards as it runs.
 
     A lasting crash keeps the node down until a fault starts it. Otherwise a wrapper restarts the program
     before the next sample.
@@ -106,7 +106,8 @@ def _next_running(events: Events, node: str, at: float) -> float | None:
 def _inserted(events: Events, event: Event) -> list[Event]:
     """Return the events with one more, inserted in order of time but never before the header."""
     # Events are not strictly ordered by time, so search their running maximum.
-    index = max(1, bisect_right(list(accumulate((other["t"] for other in events), max)), event["t"]))
+    running_max_times = list(accumulate((other["t"] for other in events), max))
+    index = max(1, bisect_right(running_max_times, event["t"]))
     return [*events[:index], event, *events[index:]]
 
 
@@ -114,10 +115,10 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
     """Replace a node's responses in ``[start, end)`` by an error."""
     result = list(events)
     state = samples.RecordedNode(node)
-    is_silent = False
+    was_in_outage = False
     for index, event in enumerate(events):
-        is_inside = start <= event["t"] < end
-        if event["event"] == "audit" and is_inside and node in event["nodes"]:
+        in_outage = start <= event["t"] < end
+        if event["event"] == "audit" and in_outage and node in event["nodes"]:
             failed = {**event["nodes"][node], "points": [], "why": error}
             result[index] = {**event, "nodes": {**event["nodes"], node: failed}}
         if event["event"] != "sample":
@@ -125,22 +126,22 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
         state.update(event)
         # Only the outage and the first sample after it change, and only where the node was observed.
         is_unobserved = state.answers is None and state.entry.get("answers") is None
-        if not (is_inside or is_silent) or is_unobserved:
+        if not (in_outage or was_in_outage) or is_unobserved:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
         # Samples record only changes: restore the full state after the outage, and write the error at its
         # start and in keyframes.
-        if not is_inside:
+        if not in_outage:
             entries[node] = {
                 **state.entry,
                 "answers": state.answers,
                 "why": state.why,
                 "facts": state.facts.copy(),
             }
-        elif not is_silent or event.get("key"):
+        elif not was_in_outage or event.get("key"):
             entries[node] = {"answers": False, "why": error}
         result[index] = {**event, "nodes": entries}
-        is_silent = is_inside
+        was_in_outage = in_outage
     return workloads.refuse(result, node, start, end, error)
 
 
@@ -151,23 +152,24 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
     """
     result = list(events)
     recorded: dict[str, Any] = {}
-    is_gone = False
+    was_gone = False
     for index, event in enumerate(events):
         kind = event["event"]
-        is_inside = start <= event["t"] < end
+        in_outage = start <= event["t"] < end
         if kind == "sample":
+            # ``processes`` has each node's process state, and ``born`` its start time.
             keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
             recorded |= {key: event[key][node] for key in keys}
             # Samples record only changes: write one when the outage begins or ends, and override those during
             # it.
-            if is_inside != is_gone or (is_inside and keys):
-                values = {"processes": "none", "born": None} if is_inside else recorded
+            if in_outage != was_gone or (in_outage and keys):
+                values = {"processes": "none", "born": None} if in_outage else recorded
                 states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}
                 result[index] = {**event, **states}
-                is_gone = is_inside
-        elif is_inside and kind == "processes" and node in event["nodes"]:
+                was_gone = in_outage
+        elif in_outage and kind == "processes" and node in event["nodes"]:
             result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
-        elif is_inside and kind in ("clock_check", "usage_check") and node in event["nodes"]:
+        elif in_outage and kind in ("clock_check", "usage_check") and node in event["nodes"]:
             result[index] = {
                 **event,
                 "nodes": {name: check for name, check in event["nodes"].items() if name != node},

@@ -76,7 +76,7 @@ class KubernetesDriver(FoundDriver):
         self._namespace_lock: NamespaceLock | None = None
         self._watcher: PodWatcher | None = None
         self._mesh: ChaosMesh | None = None
-        self._unreported: dict[str, Pod] = {}
+        self._unreported_pods: dict[str, Pod] = {}
         """Pod replacements to report once the connection to their host is restored."""
 
     @staticmethod
@@ -302,7 +302,7 @@ class KubernetesDriver(FoundDriver):
         # A host has reconnected (``back`` is the time of that). Retry the pod changes that could not be
         # delivered to an agent.
         elif event["event"] == "link" and event["back"] is not None:
-            undelivered_pods, self._unreported = self._unreported, {}
+            undelivered_pods, self._unreported_pods = self._unreported_pods, {}
             for node_name, pod in undelivered_pods.items():
                 threading.Thread(target=self._pod_changed, args=(node_name, pod), daemon=True).start()
         self._on_event(event)
@@ -343,7 +343,7 @@ class KubernetesDriver(FoundDriver):
         except (NetworkError, LinkError, OSError) as error:
             # If the host is disconnected (``away``), report the change once it reconnects.
             if pod is not None and isinstance(error, LinkError) and error.kind == "away":
-                self._unreported[name] = pod
+                self._unreported_pods[name] = pod
                 return
             fields = {
                 "text": f"{name} was replaced, and the agent cannot attach to the new pod: {error}",
@@ -375,10 +375,8 @@ def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) 
     """
     # ``mechanism`` is set if Chaos Mesh applies the link faults, which needs further permissions.
     settings, mechanism = network.place, network.place.get("mechanism")
-    namespace, mechanism_flag = (
-        str(settings["namespace"]),
-        f" --mechanism {mechanism}" if mechanism else "",
-    )
+    namespace = str(settings["namespace"])
+    mechanism_flag = f" --mechanism {mechanism}" if mechanism else ""
     for denial in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
         raise NetworkError(
             f"{denial}: 'seatrial kube plan-rights{mechanism_flag}' prints the required RBAC rules"

@@ -126,7 +126,8 @@ def _focus(
     """Choose where the report opens: at the first violation, else an unknown result, else the first fault."""
     unknown = [row["at"] for row in timeline if row["tone"] == "unknown"]
     faults = [row["at"] for row in timeline if row["is_fault"]]
-    at_s = next(iter([*(violation.at_s for violation in violations), *unknown, *faults]), 0.0)
+    candidate_times = [*(violation.at_s for violation in violations), *unknown, *faults]
+    at_s = candidate_times[0] if candidate_times else 0.0
     return Focus(
         at_s,
         fault_s=min(first_fault_s(verdict), at_s),
@@ -188,9 +189,7 @@ def _metadata(
     fields = {
         "run": verdict.get("run"),
         # The first 19 characters of an ISO timestamp are the date and the time in whole seconds.
-        "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"
-        if header.get("wall")
-        else "",
+        "started": str(header["wall"])[:19].replace("T", " ") + " UTC" if header.get("wall") else "",
         "duration": format_duration(times[-1] - times[0]) if times else "",
         "network": f"{state.census()}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
@@ -207,11 +206,13 @@ def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
     nodes_by_result: dict[tuple[str, str], list[str]] = {}
     for name, node_result in nodes.items():
         nodes_by_result.setdefault((node_result["verdict"], node_result["reason"]), []).append(name)
-    # Each result is (verdict, reason). Among equal verdicts, the result with the most nodes comes first.
-    worst_first = sorted(
-        nodes_by_result,
-        key=lambda result: (("violated", "unknown", "held").index(result[0]), -len(nodes_by_result[result])),
-    )
+
+    def rank(result: tuple[str, str]) -> tuple[int, int]:
+        """Put the worst verdict first and, among equal verdicts, the result with the most nodes."""
+        verdict, _ = result
+        return ("violated", "unknown", "held").index(verdict), -len(nodes_by_result[result])
+
+    worst_first = sorted(nodes_by_result, key=rank)
     return {
         "name": expectation["name"],
         "verdict": expectation["verdict"],
@@ -225,11 +226,11 @@ def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
         "nodes": count(len(nodes), "node"),
         "groups": [
             {
-                "verdict": result[0],
-                "reason": result[1],
-                "names": format_names(nodes_by_result[result], MAX_NAMES),
+                "verdict": verdict,
+                "reason": reason,
+                "names": format_names(nodes_by_result[verdict, reason], MAX_NAMES),
             }
-            for result in worst_first[:MAX_GROUPS]
+            for verdict, reason in worst_first[:MAX_GROUPS]
         ],
     }
 

@@ -39,7 +39,8 @@ class LogExcerpt:
         self._latest.append((written, lines))
         self._latest_size += size
         while self._latest_size > 2 * self._first_limit:
-            self._latest_size -= len(self._latest.popleft()[1]) + _ENTRY_BYTES
+            _, dropped_lines = self._latest.popleft()
+            self._latest_size -= len(dropped_lines) + _ENTRY_BYTES
 
     def entries(self, now: float) -> list[dict[str, Any]]:
         """Return the kept blocks of lines, each with its greatest and least possible age in seconds.

@@ -15,7 +15,7 @@ from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.reply import Refused
 
 _REASONS = {errno.ECONNREFUSED: "refused", errno.ECONNRESET: "reset", errno.ETIMEDOUT: "timeout"}
-_ABORT = struct.pack("ii", 1, 0)  # SO_LINGER: close with RST, so that the server sees no lasting session
+_RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # for SO_LINGER, so that the server sees no lasting session
 
 
 def probe(
@@ -35,7 +35,7 @@ def probe(
         sock = nodes.open(node, family, socket.SOCK_STREAM)
     except OSError as error:
         raise Refused(f"node {node.name}: {error.strerror}", "failed") from None
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _ABORT)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
     code = sock.connect_ex(to)
     if code not in (0, errno.EINPROGRESS):
         sock.close()
