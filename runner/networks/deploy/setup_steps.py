@@ -40,7 +40,7 @@ class DeployedSetup(SetupRunner):
         return {
             node.name: node_variables(
                 node,
-                run=str(self._run),
+                run=str(self._run_folder),
                 data="",
                 ports=group_of(self._network, node.name).ports,
                 saved=self.saved(node.name),
