@@ -86,7 +86,7 @@ class HttpRegisters:
                 template = Template(str(described["node"]), request, key_length=0, words=factory.words)
                 answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
                 max_connections = max(
-                    2, factory.max_response_bytes // 3
+                    2, factory.max_connections // 3
                 )  # the three pools share the transport's limit
                 pool = Pool(
                     factory.loop, factory.nodes, template.query, max_connections, answered, self._failed

@@ -42,13 +42,13 @@ class Transport(Protocol):
 
 @dataclass(frozen=True)
 class TransportFactory:
-    """Transport factory. Despite its name, ``max_response_bytes`` limits the connections per transport."""
+    """Transport factory. ``max_connections`` applies to each transport."""
 
     loop: MonitorLoop
     nodes: WatchedNodes
     words: RandomWords
     prefix: str
-    max_response_bytes: int
+    max_connections: int
 
     def fill(self, key: Key, text: str) -> str:
         """Substitute a request's ``$key``, ``$word`` and ``$number`` in a text."""
@@ -95,7 +95,7 @@ class HttpTransport:
             done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
 
         self._pool = Pool(
-            factory.loop, factory.nodes, template.query, factory.max_response_bytes, on_response, on_failure
+            factory.loop, factory.nodes, template.query, factory.max_connections, on_response, on_failure
         )
         self._request, self._ask = template.request, self._pool.ask
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close

@@ -17,13 +17,13 @@ GAP_S = 3.0
 class StallsWhenPaused(Core):
     """Simulates timers that expire during a pause and are never rearmed."""
 
-    _last = 0.0
+    _last_tick = 0.0
     _stalled = False
 
     def tend(self, now: Now) -> None:
         """Maintain the peer connections, and stall if over ``GAP_S`` seconds passed since the last tick."""
-        self._stalled = self._stalled or (self._last > 0 and now.mono - self._last > GAP_S)
-        self._last = now.mono
+        self._stalled = self._stalled or (self._last_tick > 0 and now.mono - self._last_tick > GAP_S)
+        self._last_tick = now.mono
         super().tend(now)
 
     def decide(self, now: Now) -> None:
