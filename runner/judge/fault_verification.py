@@ -146,9 +146,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if healed and (lost := _lost_nodes(index, occurrence)):
         healed = None
         heal_problem = _unreachable_reason(index, occurrence, float("inf")) or _describe_unreachable(lost)
-    if not reason or (healed is False and heal_problem):
-        reason = heal_problem
-    return Proof(occurrence, verified, effective, healed, reason, ended_by, evidence, remedy)
+    return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
 
 
 def _until_lost(

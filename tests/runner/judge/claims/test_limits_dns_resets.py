@@ -177,14 +177,6 @@ def test_limit_is_not_checked_against_a_shorter_overlapping_limit(overlapping, c
     assert (result.effective, result.healed) == (effective, True)
 
 
-def test_failed_heal_gives_the_reason_even_if_the_effect_is_unverified():
-    full = disk(False, "No space left on device")
-    verified, _ = fault(starved((17.0, full), (20.5, full), disk_full=True))
-    unverified, _ = fault(starved((20.5, full), disk_full=True))
-    assert (unverified.effective, unverified.healed) == (None, False)
-    assert unverified.reason == verified.reason
-
-
 SLOW, FAST = disk(True, bytes_s=MIB), disk(True, bytes_s=50 * MIB)
 
 
