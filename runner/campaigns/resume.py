@@ -30,12 +30,18 @@ class Sources:
     """The scenario files, network files and reset programs of a campaign, and the image that runs it."""
 
     def __init__(self, gate: Gate) -> None:
-        pairs = {(series.file, series.network) for series in gate.series}
-        files = {path for file, network in pairs for path in (file, network or network_file_of(file))}
+        """Collect the paths of the gate's input files. An empty path means that there is no network file."""
+        file_pairs = {(series.file, series.network) for series in gate.series}
+        files = {
+            path
+            for scenario_file, network_file in file_pairs
+            for path in (scenario_file, network_file or network_file_of(scenario_file))
+        }
         # Any argument of the reset command may name a program, relative to the gate file.
         reset_arguments = gate.reset.run if gate.reset else ()
         reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
-        self._files = sorted(os.path.normpath(f) for f in (*files, *filter(is_program, reset_paths)) if f)
+        reset_programs = filter(is_program, reset_paths)
+        self._files = sorted(os.path.normpath(path) for path in (*files, *reset_programs) if path)
         self._image = {_IMAGE: gate.image} if gate.image else {}
 
     def hashes(self) -> dict[str, str]:
@@ -104,17 +110,17 @@ def locked(campaign: Path, note: Callable[[str], None]) -> Iterator[int]:
             except OSError as error:
                 raise DirectoryError(f"{path}: cannot be opened: {error.strerror}") from None
             stack.callback(os.close, descriptors[-1])
-        own_fd, inherited = descriptors
-        if not _try_lock(own_fd):
+        campaign_fd, trials_fd = descriptors
+        if not _try_lock(campaign_fd):
             raise DirectoryError(f"{campaign}: another process is running this campaign; wait for it to end")
         deadline = time.monotonic() + ORPHAN_TIMEOUT_S
-        if not _try_lock(inherited):
+        if not _try_lock(trials_fd):
             note("waiting for earlier trials to heal and end")
-        while not _try_lock(inherited):
+        while not _try_lock(trials_fd):
             if time.monotonic() > deadline:
                 raise DirectoryError(f"{campaign}: earlier trials are still running; wait for them to end")
             time.sleep(0.2)
-        yield inherited
+        yield trials_fd
 
 
 def _try_lock(descriptor: int) -> bool:

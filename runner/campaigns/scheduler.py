@@ -56,9 +56,9 @@ def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
     checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
     if gate.brief and not checks_never_rule:
         return "decided"
-    may_fail = gate.rules.allowed_failures(series.times) and not trial.undisturbed
+    gate_tolerates_violation = gate.rules.allowed_failures(series.times) and not trial.undisturbed
     # If the gate can survive this trial's violation, other rules may still need the rest of the trial.
-    if may_fail and (checks_never_rule or gate.rules.slower is not None):
+    if gate_tolerates_violation and (checks_never_rule or gate.rules.slower is not None):
         return ""
     return "violated"
 

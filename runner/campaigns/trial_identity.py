@@ -78,9 +78,10 @@ class Identity:
 
     def is_interpreter_only(self) -> bool:
         """Return whether the nodes' interpreter is known, but none of the code that it runs."""
-        files = [f.path for f in (self.files or {}).values() if f.release and f.kind == "program"]
-        names = [program.name for program in self.programs]
-        return bool(names) and all(map(_INTERPRETER.search, [*names, *files]))
+        files = (self.files or {}).values()
+        program_files = [file.path for file in files if file.release and file.kind == "program"]
+        node_programs = [program.name for program in self.programs]
+        return bool(node_programs) and all(map(_INTERPRETER.search, [*node_programs, *program_files]))
 
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""
@@ -147,8 +148,9 @@ def _with_outputs(
         for trial_files in (files, *others)
     ]
     # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
+    own_outputs = outputs[0]
     state_folders = tuple(
-        f"{name}/" for name in outputs[0] if all(name in trial_files for trial_files in outputs)
+        f"{name}/" for name in own_outputs if all(name in trial_files for trial_files in outputs)
     )
     marked = dict(files)
     for name, file in (pair for trial_files in outputs for pair in trial_files.items()):
@@ -169,21 +171,17 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
     ]
     if before.files is not None and after.files is not None:
         # Files that both trials ran as node programs are compared above.
-        programs_run = [
-            {(program.name, program.sha256) for program in identity.programs} for identity in (before, after)
-        ]
-        file_sets = before.files, after.files
-        compared = [
-            {name for name, file in files.items() if (file.path, file.digest) in programs}
-            for files, programs in zip(file_sets, programs_run, strict=True)
-        ]
-        programs_in_both = compared[0] & compared[1]
-        before_files, after_files = (
-            {name: file for name, file in files.items() if name not in programs_in_both}
-            for files in file_sets
-        )
+        run_in_both = _files_run_as_programs(before) & _files_run_as_programs(after)
+        before_files = {name: file for name, file in before.files.items() if name not in run_in_both}
+        after_files = {name: file for name, file in after.files.items() if name not in run_in_both}
         changes += _diff_files(before_files, after_files)
     return [text for text, is_release in changes if not (is_release and ignore_release)]
+
+
+def _files_run_as_programs(identity: Identity) -> set[str]:
+    """Return the names of the referenced files whose path and hash match one of the node programs."""
+    programs = {(program.name, program.sha256) for program in identity.programs}
+    return {name for name, file in (identity.files or {}).items() if (file.path, file.digest) in programs}
 
 
 def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
@@ -208,20 +206,24 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
     one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
     if one_setup and other_setup and one_setup != other_setup:
         return []  # different set-up steps may build different programs at one path
-    programs = [one.programs, other.programs]
+    one_programs, other_programs = one.programs, other.programs
     # On different networks, compare only programs of the same name, regardless of their node groups.
     if _settings_under(one, "network.") != _settings_under(other, "network."):
         names = {program.name for program in one.programs} & {program.name for program in other.programs}
-        programs = [
-            tuple(replace(program, group="") for program in side if program.name in names)
-            for side in programs
-        ]
+        one_programs, other_programs = (
+            tuple(replace(program, group="") for program in programs if program.name in names)
+            for programs in (one.programs, other.programs)
+        )
     # Compare only the files and the shell variables that both trials have.
     one_files = {file.path: file for file in (one.files or {}).values()}
     other_files = {file.path: file for file in (other.files or {}).values()}
-    files = _with_shared_keys(one_files, other_files)
-    variables = _with_shared_keys(one.variables or {}, other.variables or {})
-    changes = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
+    one_files, other_files = _with_shared_keys(one_files, other_files)
+    one_variables, other_variables = _with_shared_keys(one.variables or {}, other.variables or {})
+    changes = (
+        *_diff_programs(one_programs, other_programs),
+        *_diff_files(one_files, other_files),
+        *_diff_variables(one_variables, other_variables),
+    )
     return [text for text, _ in changes]
 
 
@@ -368,6 +370,7 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
         open_content(run.journal) as journal,
     ):
         for line in journal:
+            # Searching the start of the line first avoids parsing every event of a large journal.
             if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
                 programs = list(map(_program, event["programs"]))
                 # A process that has just exited, or a container that is restarting, has no hash.
@@ -379,6 +382,8 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
 
 
 def _program(row: Mapping[str, Any]) -> Program:
+    """Convert one entry of the journal's ``programs`` event."""
+    # Linux appends " (deleted)" to the path of a running executable whose file was removed or replaced.
     name = str(row["program"]).removesuffix(" (deleted)")
     group = f"{row.get('group', '')} {row.get('version', '')}".strip()
     return Program(group, name, str(row.get("sha256") or ""), bool(row.get("child")))

@@ -172,9 +172,11 @@ class Processes(Generic[Key]):
             self.prestart()
             child, self._spare = self._spare, None
             assert child is not None
+            child.key = trial
             # Running children are keyed by their pidfd, ``ended``.
-            child.key, self._running[child.ended] = trial, child
-            task = {**request.to_json(), "events": child.events and child.events.write_fd}
+            self._running[child.ended] = child
+            events_fd = child.events.write_fd if child.events else None
+            task = {**request.to_json(), "events": events_fd}
             assert child.process.stdin is not None
             with suppress(BrokenPipeError), child.process.stdin as stdin:
                 stdin.write(json.dumps(task).encode() + b"\n")
@@ -239,8 +241,9 @@ class Processes(Generic[Key]):
         """
         with self._signals_deferred():
             child = _spawn(argv, subprocess.DEVNULL, folder, events, keep)
+            child.key = key
             # Running children are keyed by their pidfd, ``ended``.
-            child.key, self._running[child.ended] = key, child
+            self._running[child.ended] = child
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return exited processes, waiting up to ``within_s`` for the first."""
@@ -252,9 +255,11 @@ class Processes(Generic[Key]):
                 poll.register(descriptor, select.POLLIN)
                 if child.events and child.events.is_open:
                     poll.register(child.events.read_fd, select.POLLIN)
-            ready = {descriptor for descriptor, _ in poll.poll(max(deadline - time.monotonic(), 0) * 1000)}
+            timeout_ms = max(deadline - time.monotonic(), 0) * 1000
+            ready = {descriptor for descriptor, _ in poll.poll(timeout_ms)}
             for child in self._running.values():
                 self._read_events(child)
+            # Running children are keyed by their pidfd, which becomes readable when they exit.
             exited = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
             if exited or not ready or time.monotonic() > deadline:
                 return [self._ended(child) for child in exited]
@@ -359,10 +364,12 @@ def _ended(child: _Child) -> ProcessExit[Any]:
     os.close(child.ended)  # its pidfd
     with child.out, child.err:
         stdout, err = (_content(file) for file in (child.out, child.err))
-    if child.process.stdin is None:
+    if child.process.stdin is None:  # a plain command, which got no request
         return ProcessExit(child.key, code, stdout, err)
     try:
-        outcome = json.loads(stdout[stdout.rindex('{"over":') :].partition("\n")[0])["over"]
+        outcome_start = stdout.rindex('{"over":')
+        outcome_line, _, _ = stdout[outcome_start:].partition("\n")
+        outcome = json.loads(outcome_line)["over"]
     except ValueError:
         # Without an outcome, the exit code is no verdict: Python also exits with 1 after an exception.
         return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, out="", err=err)

@@ -80,12 +80,12 @@ def before_experiment_control(
         if scenario is None:
             existing = LiveNetwork(network_client.running(configuration))
             network.unavailable_reason = "the experiment cannot run"
-            _fail_on_problems(scenario_builder.scenario_of(existing.scenario(), method, probes)[1])
+            _, problems = scenario_builder.scenario_of(existing.scenario(), method, probes)
+            _fail_on_problems(problems)
             network.existing_run = existing.existing_run
         else:
-            _start_network(
-                network, out, *_build_scenario(inline_scenario(context) or scenario, method, probes)
-            )
+            document, problems = _build_scenario(inline_scenario(context) or scenario, method, probes)
+            _start_network(network, out, document, problems)
     except ActivityFailed as error:
         network.unavailable_reason += f": {error}"
         raise InterruptExecution(network.unavailable_reason) from None
@@ -170,9 +170,9 @@ def after_activity_control(
     is_third_party = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
     if not (is_third_party and state and "status" in state):
         return
-    if (network := network_client.current_or_none()) is not None:
-        # Keep the reason if the activity failed; ``broken`` returns an empty string otherwise.
-        network.third_party_failures += filter(None, [experiment_results.broken(context, state)])
+    network = network_client.current_or_none()
+    if network is not None and (failure := experiment_results.broken(context, state)):
+        network.third_party_failures.append(failure)
 
 
 def after_experiment_control(context: Experiment, state: dict[str, Any] | None = None, **_: Any) -> None:
@@ -275,4 +275,5 @@ def _substitute(activities: Iterable[Activity], configuration: Any, secrets: Any
 def _is_dry(activity: Activity, experiment: Experiment, kind: str) -> bool:
     """Return whether a dry run skips this activity. ``kind`` is ``actions`` or ``probes``."""
     dry = activity.get("dry", experiment.get("dry"))
-    return getattr(dry, "value", dry) in (kind, "activities")
+    dry_mode = getattr(dry, "value", dry)  # either a member of chaoslib's enum or its plain value
+    return dry_mode in (kind, "activities")

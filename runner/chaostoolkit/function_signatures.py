@@ -63,6 +63,7 @@ def function(
         for key in required_first
     ]
     configuration_parameter = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
+    # The sort is stable, so it only moves the parameters in ``last`` to the end.
     ordered = sorted([*parameters, configuration_parameter], key=lambda parameter: parameter.name in last)
     signature = inspect.Signature(ordered, return_annotation=dict)
 

@@ -79,7 +79,7 @@ class LiveNetwork:
         self._extra_expectations: list[Mapping[str, Any]] = []
         """Additional expectations that probes evaluated."""
         self.results: dict[str, Answer] = {}
-        """The latest results of expectations that did not hold or are in neither list above."""
+        """By label, the latest results that did not hold or that the run's own verdict does not cover."""
         self._probes_before_faults: frozenset[str] = frozenset()
         """The probes that were called before any fault was injected."""
         self.evaluated: list[Mapping[str, Any] | None] = []

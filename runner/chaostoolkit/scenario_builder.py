@@ -29,13 +29,16 @@ def schedulable_steps(activities: Iterable[Activity]) -> list[dict[str, Any]]:
     schedulable = [step for _, step in _steps(activities)]
     unscheduled_names: set[str] = set()
     references = {id(step): names_in_step(step) for step in schedulable}
+
+    def has_name_and_start(step: Mapping[str, Any]) -> bool:
+        return "name" in step and ("at" in step or "when" in step)
+
     # Dropping a step may make its dependents unschedulable, so repeat until none is dropped.
     while True:
         unschedulable = [
             step
             for step in schedulable
-            if not ({"at", "when"} & step.keys() and "name" in step)
-            or references[id(step)] & unscheduled_names
+            if not has_name_and_start(step) or references[id(step)] & unscheduled_names
         ]
         if not unschedulable:
             break
@@ -58,9 +61,8 @@ def scenario_of(
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
     schedulable = schedulable_steps(method)
-    unscheduled_names = {step["name"] for _, step in timeline if "name" in step} - {
-        step["name"] for step in schedulable
-    }
+    step_names = {step["name"] for _, step in timeline if "name" in step}
+    unscheduled_names = step_names - {step["name"] for step in schedulable}
     definitions = network.get("define") or {}
     unavailable_names = unscheduled_names if schedulable else {*unscheduled_names, "faults"}
     document = {

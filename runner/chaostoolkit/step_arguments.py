@@ -21,6 +21,7 @@ def arguments_of(step: Mapping[str, Any]) -> tuple[str, dict[str, Any]]:
     The fault's short form is expanded, and ``$$`` is unescaped to ``$``.
     """
     catalogue = faults.fault.catalogue()
+    # A step's fault is its one key that names a fault, rather than a step field such as ``at``.
     kind = next(key for key in step if key not in STEP_KEYS and key in catalogue)
     expanded = catalogue[kind]._expand_short_form(step[kind])  # type: ignore[operator]
     fields = {**{k: v for k, v in step.items() if k != kind}, **expanded}
@@ -56,7 +57,8 @@ def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         fault = "nodes"
     elif list(fault) == [cls.short] and not cls.short_also and not isinstance(fault[cls.short], Mapping):
         fault = fault[cls.short]
-    return {**step, kind: fault, **{k: v for k, v in fields.items() if k == "name"}}
+    name_field = {"name": fields["name"]} if "name" in fields else {}
+    return {**step, kind: fault, **name_field}
 
 
 def unescape_dollars(value: Any) -> Any:

@@ -83,7 +83,7 @@ def _to_json(finding: Capability) -> dict[str, object]:
 
 
 def _check_driver(driver: str, file: Path | None, params: list[str]) -> Iterator[Capability]:
-    """Check the capabilities of a driver other than ``local``, then those of the network's hosts."""
+    """Yield the capabilities of a driver other than ``local``, then those of the network's hosts."""
     from runner.engine.diagnostics.hosts import check_hosts, node_term, settings_for_used_hosts
     from runner.networks import drivers
     from runner.networks.drivers import DRIVERS

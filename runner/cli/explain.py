@@ -49,4 +49,5 @@ def explain(
     elif explanation.get("kind") == "preset":
         console.out(explaining.text(explanation), end="")  # not wrapped, so it can be copied
     else:
-        console.out(wrap(explaining.text(explanation), console.size()[0]), end="")
+        width, _ = console.size()
+        console.out(wrap(explaining.text(explanation), width), end="")

@@ -134,7 +134,8 @@ def gate(
     if json:
         console.out(jsonlib.dumps(result.data, indent=2, ensure_ascii=False))
     else:
-        width, paint = console.size()[0], console.paint(sys.stdout, wanted=not no_color)
+        width, _ = console.size()
+        paint = console.paint(sys.stdout, wanted=not no_color)
         text = report.render_text(result.data, directory=str(result.folder), width=width, paint=paint)
         console.out(text, end="")
     raise typer.Exit(result.exit_code)

@@ -82,7 +82,8 @@ def _describe(result: HealReport) -> list[str]:
         lines.append(f"{run}: ended without a verdict ('seatrial judge {run}' judges what was recorded)")
     for group, error in result.groups.items():
         lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
-    lines += [line for item in result.folders.items() for line in _describe_state_folder(*item)]
+    for folder, folder_result in result.folders.items():
+        lines += _describe_state_folder(folder, folder_result)
     nothing_remains = bool(result)
     undid_changes = any(healed.undone for healed in result.folders.values())
     if nothing_remains and not (result.ended or result.groups or undid_changes):

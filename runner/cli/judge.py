@@ -54,7 +54,8 @@ def judge(
     journal = Reader(folder / "journal.jsonl")
     # Passing None for ``allow_exec`` neither executes predicate files nor refuses external programs. With
     # ``--scenario``, the stored scenario only supplies the discovered nodes, so its files never run.
-    loaded_scenario = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
+    allow_stored_exec = True if allow_exec and not scenario else None
+    loaded_scenario = inputs.stored_scenario(folder, allow_exec=allow_stored_exec)
     if scenario:
         [loaded_scenario] = inputs.load(
             [scenario], survey=recorded_discovery(loaded_scenario), allow_exec=allow_exec or None

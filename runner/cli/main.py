@@ -21,6 +21,8 @@ _SHORT_COMMANDS = ("--help", "-h", "check", "explain", "init", "list", "plan", "
 """Short-lived commands that import many modules and produce little garbage."""
 _GC_THRESHOLD = 200_000
 """GC threshold for those commands; with the default, collection takes a tenth of their time."""
+_CTRL_C_CODE = 130
+"""The exit code that typer returns for Ctrl-C."""
 _NEED_LINUX = (
     "doctor",
     "down",
@@ -74,8 +76,9 @@ def _run(arguments: list[str]) -> int:
         if result is None:
             result = _dispatch(arguments)
     except KeyboardInterrupt:
-        result = 130  # what typer returns for Ctrl-C
+        result = _CTRL_C_CODE
     except Exception as error:
+        # Expected errors are recognised by their attributes, so that typer need not be imported here.
         if not hasattr(error, "exit_code"):
             return _report_internal_error(error)
         if hasattr(error, "show"):  # a usage error
@@ -86,7 +89,7 @@ def _run(arguments: list[str]) -> int:
         if isinstance(error, SeatrialError):  # any other error has been printed
             console.print_error(error)
         result = error.exit_code
-    if result == 130:
+    if result == _CTRL_C_CODE:
         console.note("seatrial: interrupted")
         return exit_codes.ABORTED
     return result if isinstance(result, int) else exit_codes.HELD

@@ -73,7 +73,7 @@ class Core(Consensus):
                 self.ledger.add(block)
         elif kind == "t":  # transaction
             self.pool[read_transaction(record[1])] = None
-        elif kind == "v":  # this node's vote
+        elif kind == "v":  # this node's vote: ["v", layer, target hash, source layer, source hash]
             layer, source_layer = record[1], record[3]
             self.voted, self.voted_source = max(self.voted, layer), max(self.voted_source, source_layer)
             self.blank = False  # the node has a vote history
@@ -173,7 +173,7 @@ class Core(Consensus):
 
     def on_up(self, link: PeerLink, now: Now) -> None:
         """Reset the gossip state of a link that has come up, so that everything is sent again."""
-        link.version = -1
+        link.version = -1  # matches no version of this node's state, and marks the next frame as the first
         # ``news`` holds the transactions that are still to be sent to the peer.
         link.news = dict(self.pool)
         # A node without a vote history counts only the votes of layers after its first connection.
@@ -239,7 +239,7 @@ class Core(Consensus):
             for link in self.links.values()
             if link.up
             and link.head is not None
-            and link.head[0] > ledger.finalized.height
+            and _head_height(link) > ledger.finalized.height
             and not ledger.knows(link.head[1])
         ]
 
@@ -304,6 +304,7 @@ class Core(Consensus):
             return
         is_first_frame = link.version < 0
         link.version = self.version
+        # A new peer also gets the votes that prove the latest finalized and justified blocks.
         if is_first_frame and not frame.votes:
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
         unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in link.has]
@@ -333,7 +334,8 @@ class Core(Consensus):
                     frame.acks.append(Ack(layer, target, acked, blank))
                     link.known["a", layer, target] = (peer_acked | acked, peer_blank | blank)
             for key, bits in tally.votes.items():
-                peer_bits = link.known.get(("v", layer, *key), (0, 0))[0]
+                # ``key`` is (target, source layer, source). Votes do not use the second bitmap.
+                peer_bits, _ = link.known.get(("v", layer, *key), (0, 0))
                 if bits & ~peer_bits and not self._is_quorum(peer_bits):
                     frame.votes.append(Vote(layer, *key, bits))
                     link.known["v", layer, *key] = (peer_bits | bits, 0)

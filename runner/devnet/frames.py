@@ -294,13 +294,15 @@ class Splitter:
         frames: list[Frame] = []
         offset = 0
         # Each frame is a 4-byte length, followed by a body of that length.
-        while len(buffer) - offset >= 4:
+        while len(buffer) - offset >= _LENGTH.size:
             (length,) = _LENGTH.unpack_from(buffer, offset)
             if length > MAX_FRAME:
                 raise Malformed("the frame exceeds the size limit")
-            if len(buffer) - offset - 4 < length:
+            body_start = offset + _LENGTH.size
+            body_end = body_start + length
+            if len(buffer) < body_end:
                 break
-            frames.append(decode(bytes(buffer[offset + 4 : offset + 4 + length])))
-            offset += 4 + length
+            frames.append(decode(bytes(buffer[body_start:body_end])))
+            offset = body_end
         del buffer[:offset]
         return frames

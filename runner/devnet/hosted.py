@@ -41,7 +41,7 @@ def address_of(host: str) -> str | None:
     """Resolve a host name to an IPv4 address, or return None."""
     try:
         *_, socket_address = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)[0]
-        return str(socket_address[0])
+        return str(socket_address[0])  # (address, port)
     except OSError:
         return None
 

@@ -105,9 +105,8 @@ class Ledger:
         if self.rank(block) >= PROPOSERS:
             raise BlockRefused("the proposer is not eligible in this layer")
         self.live[block.hash] = block
-        if self._fork_choice_key(block) > self._fork_choice_key(self.head) and self.descends(
-            block, self.justified
-        ):
+        outranks_head = self._fork_choice_key(block) > self._fork_choice_key(self.head)
+        if outranks_head and self.descends(block, self.justified):
             self.head = block
 
     def descends(self, block: Block, ancestor: Block) -> bool:
@@ -115,7 +114,8 @@ class Ledger:
         current: Block | None = block
         while current is not None and current.height > ancestor.height:
             if current.hash == self.head.hash and ancestor.hash == self.justified.hash:
-                return True  # true by construction; avoids a long walk during a long partition
+                # The head always descends from the justified block. This saves a long walk in a partition.
+                return True
             current = self.get(current.parent)
         return current is not None and current.hash == ancestor.hash
 

@@ -80,6 +80,7 @@ def _parse_head(head: bytes) -> _Head:
             # A very long number is not parsed, but counts as too large.
             parsed.length = int(value) if len(value) < 10 else MAX_BODY + 1
         elif name in ("transfer-encoding", "content-length"):
+            # Chunked bodies are not supported, and a length that gets here is not a number.
             raise _Rejected(413 if name == "transfer-encoding" else 400)
     if parsed.length > (MAX_BODY if method == "POST" else 0):
         raise _Rejected(413)
@@ -177,7 +178,8 @@ class StatusServer:
         """Send queued responses; then wait to write the rest, close, or wait for the next request."""
         if client.unsent:
             with contextlib.suppress(BlockingIOError):
-                client.unsent = client.unsent[client.sock.send(client.unsent) :]
+                sent_bytes = client.sock.send(client.unsent)
+                client.unsent = client.unsent[sent_bytes:]
         if client.unsent:
             self.epoll.modify(client.sock, select.EPOLLOUT)
         elif client.closing:

@@ -70,7 +70,8 @@ class Activities:
     ) -> None:
         self._live, self._scenario = live, scenario
         toolkit = scenario.chaostoolkit
-        scenario_folder, run_folder = Path(scenario.home).resolve(), log.parents[1]
+        scenario_folder = Path(scenario.home).resolve()
+        run_folder = log.parents[1]  # the log is in a subfolder of the run directory
         self._missing_folder_note = (
             "" if scenario_folder.is_dir() else f" (the scenario's folder does not exist: {scenario_folder})"
         )
@@ -151,7 +152,10 @@ class Activities:
             yield "rollback", rollback
 
     def _with_position(self, kinds: tuple[str, ...], activity: Mapping[str, Any], text: str) -> str:
-        """Format a problem with the activity's position in the scenario file."""
+        """Format the problem ``text`` with the position of an external program of one of these ``kinds``.
+
+        ``activity`` names the program. It is an activity, or a worker's reply with the name in ``about``.
+        """
         name = activity.get("about") or activity.get("name")
         candidates = [
             program for program in self._scenario.programs if program.kind in kinds and program.name == name
@@ -308,7 +312,8 @@ class Activities:
 
     def _run_rollback(self, activity: Mapping[str, Any]) -> list[str]:
         """Run one rollback and journal its result; return a failure message unless it succeeded."""
-        live, name, replies = self._live, activity["name"], list[Reply]()
+        live, name = self._live, activity["name"]
+        replies: list[Reply] = []  # receives the one reply, unless the run is stopped first
         started_at = live.clock.now()
         if not live.stop.urgent:
             self._run(activity, replies.append, keep=True)  # a restarted service must survive

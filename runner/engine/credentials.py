@@ -55,7 +55,8 @@ def preload(scenario: Scenario) -> list[str]:
     queries += step_requests
     ready_checks = [group.ready for group in scenario.network.groups if group.ready]
     folder = Path(scenario.folder)
-    for tls in dict.fromkeys([*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]):
+    tls_settings = [*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]
+    for tls in dict.fromkeys(tls_settings):
         try:
             if tls is not None:
                 resolve_tls(tls, folder, _without_substitution)

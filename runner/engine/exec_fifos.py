@@ -43,7 +43,8 @@ class FifoRelay:
         os.close(self._stdin_placeholder_fd)
         for name, fd in self._readers.items():
             os.set_blocking(fd, True)
-            thread = threading.Thread(target=_copy, args=(fd, 1 if name == "stdout" else 2), daemon=True)
+            output_fd = 1 if name == "stdout" else 2  # this process's own stdout or stderr
+            thread = threading.Thread(target=_copy, args=(fd, output_fd), daemon=True)
             thread.start()
             self._threads.append(thread)
         source_fd = sys.stdin.fileno() if sys.stdin else -1

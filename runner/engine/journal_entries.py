@@ -51,14 +51,14 @@ def startup_graces(network: Network) -> dict[str, float]:
 
     Only a ``within`` that the scenario sets extends the grace; its default is just a timeout.
     """
-    return {
-        name: max(
-            STARTUP_GRACE_S, group.ready.within.seconds() if "within" in group.ready.model_fields_set else 0.0
-        )
-        for group in network.groups
-        if group.ready is not None
-        for name in group.members
-    }
+    graces: dict[str, float] = {}
+    for group in network.groups:
+        if group.ready is None:
+            continue
+        is_within_explicit = "within" in group.ready.model_fields_set
+        for name in group.members:
+            graces[name] = max(STARTUP_GRACE_S, group.ready.within.seconds() if is_within_explicit else 0.0)
+    return graces
 
 
 def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
@@ -107,7 +107,8 @@ def fault_started_reply(occurrence: Hit, change: AppliedState, clock: RunClock) 
 
 def lease_expired_message(lease_s: float) -> str:
     """Return the message for an expired lease, with the load average and a remedy."""
-    load, processors = os.getloadavg()[0], len(os.sched_getaffinity(0))
+    load, _, _ = os.getloadavg()  # over the last minute
+    processors = len(os.sched_getaffinity(0))
     return (
         f"the runner did not renew its lease for {lease_s:g} s, so the agents healed all faults (load"
         f" average {load:.0f} on {processors} CPUs; use '--lease {4 * lease_s:.0f}s' to tolerate longer"

@@ -116,7 +116,10 @@ class ScheduleQueue:
     def _scaled(self, steps: Schedule) -> Schedule:
         """Stretch a schedule, unless that exceeds the scenario's limits. This draws no random number."""
         scaled = self._pace.scaled(steps, self._space)
-        return scaled if scaled == steps or self._plan(scaled)[0] else steps
+        if scaled == steps:
+            return scaled
+        plan, _ = self._plan(scaled)
+        return scaled if plan else steps
 
     def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
         """Return a schedule's plan, or None and the reason why it cannot be planned."""
@@ -127,9 +130,9 @@ class ScheduleQueue:
     def _random_subset(self) -> set[int]:
         """Choose the templates that a trial leaves out: random kinds of fault, and usually the rare ones."""
         kinds = list(map(kind_of, self._space.templates))
-        unused = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
-        rare = self.rare if self._rng.random() > REPEAT_PROBABILITY else set()
-        return rare | {template for template, kind in enumerate(kinds) if kind in unused}
+        unused_kinds = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
+        unused_rare = self.rare if self._rng.random() > REPEAT_PROBABILITY else set()
+        return unused_rare | {template for template, kind in enumerate(kinds) if kind in unused_kinds}
 
     def put_back(self, schedules: Sequence[Schedule]) -> None:
         """Queue schedules again that their trial did not reach."""
@@ -188,7 +191,11 @@ class ScheduleQueue:
         return hazardous_defaults(self._space, labels) | power_losses
 
     def _masked_default(self, schedule: Schedule, plan: Plan) -> str:
-        """Return a step of a default schedule that would stay unverified and make its trial inconclusive."""
+        """Return the name of a step whose effect the other steps would hide, or "" if there is none.
+
+        Such a step would stay unverified and make its trial inconclusive. Only searches that use the default
+        faults are checked.
+        """
         if not self._space.defaults:
             return ""
         steps = {self._space.name(step): step for step in schedule}
@@ -207,15 +214,15 @@ class ScheduleQueue:
         changes = membership_changes(plan.scenario)
         if len(changes) > 1 and self._space.defaults:
             return "it changes the membership twice"  # which may remove a node that is no longer a member
-        key = repr(
+        fingerprint = repr(
             (
                 [(step.template, step.picks, step.at_s, step.role) for step in schedule],
                 [occurrence.chosen for occurrence in plan.occurrences],
             )
         )
-        if key in self._seen:
+        if fingerprint in self._seen:
             return "it is a duplicate"
-        self._seen.add(key)
+        self._seen.add(fingerprint)
         # Lasting effects: a membership change that is not undone, a hazard such as a wipe, or a fault that
         # may be permanent (``stays``), schedules itself (``timed``) or starts nodes.
         changes_membership_for_good = any(change.reversal is None for change in changes)

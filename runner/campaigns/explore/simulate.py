@@ -35,8 +35,10 @@ def can_simulate(network: Network) -> bool:
 def fails_in_simulation(plan: Plan) -> bool | None:
     """Return whether a plan breaks the simulated network, or None if it cannot be simulated."""
     planned = changes(plan)
-    if not planned or any(set(change.model.describe()) - KINDS for change in planned):
+    has_unsupported_condition = any(set(change.model.describe()) - KINDS for change in planned)
+    if not planned or has_unsupported_condition:
         return None
+    # A failure counts only if it occurs at every start time, each with its own seed.
     return all(_breaks(plan, planned, begins_s, plan.seed + i) for i, begins_s in enumerate(BEGIN_S))
 
 
@@ -59,11 +61,10 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
         observer.sample_until(begins_s + change.at_s)
         state = change.model.describe()
         _cut(simulation, state.get("cuts"), simulated_names)
-        observer.forget(
-            _apply_node_status(
-                simulation, previous_state.get("status", {}), state.get("status", {}), simulated_names
-            )
+        wiped_nodes = _apply_node_status(
+            simulation, previous_state.get("status", {}), state.get("status", {}), simulated_names
         )
+        observer.forget(wiped_nodes)
         _upgrade(simulation, group, previous_state.get("versions", {}), state, simulated_names)
         for node, name in simulated_names.items():
             clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
@@ -85,7 +86,10 @@ def _clock_offset(clock: ClockCondition, begins_s: float, t: float) -> float:
 def _cut(
     simulation: Simulation, cuts: Mapping[str, list[list[str]]] | None, names: Mapping[str, str]
 ) -> None:
-    """Cut the simulated links between each pair of node blocks that the fault model separates."""
+    """Cut the simulated links that the fault model separates; ``names`` maps nodes to simulated names.
+
+    ``cuts["blocks"]`` lists groups of nodes, and ``cuts["cut"]`` the index pairs of the separated groups.
+    """
     blocks = cuts["blocks"] if cuts else []
     pairs = cuts["cut"] if cuts else []
     simulation.cut(
@@ -161,6 +165,7 @@ class _Observer:
         while simulation.t < until:
             simulation.run(min(until, simulation.t + SAMPLE_INTERVAL_S))
             facts = [simulation.facts_or_empty(name) for name in simulation.names]
+            # The fact ``finalized`` is [height, hash].
             heights = {
                 name: int(node_facts["finalized"][0])
                 for name, node_facts in zip(simulation.names, facts, strict=True)
@@ -190,8 +195,9 @@ class _Observer:
         agreed = False
         while simulation.t < end:
             facts = self.sample_until(simulation.t + SAMPLE_INTERVAL_S)
-            if not all(facts):
+            if not all(facts):  # an unresponsive node has no facts
                 return False
+            # It is enough that all nodes have the same head and state in one sample.
             agreed = agreed or len({(tuple(f["head"]), f["state"]) for f in facts}) == 1
         connected = {name for edge in simulation.edges() for name in edge}
         return agreed and connected == set(simulation.names) and min(self._highest.values()) > start_height

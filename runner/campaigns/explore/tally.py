@@ -59,9 +59,10 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
         outcome: sum(result.outcome == outcome for result in results)
         for outcome in ("held", "violated", "inconclusive")
     }
-    reasons = Counter("".join(result.reasons[:1]) for result in results if not result.counts)
+    inconclusive_results = [result for result in results if not result.counts]
+    first_reasons = Counter(result.reasons[0] if result.reasons else "" for result in inconclusive_results)
     # An inconclusive trial that ran to its end counts like a held one if it survived most of its faults.
-    complete = (result for result in results if not result.counts and result.ended in ("plan", "decided"))
+    complete = (result for result in inconclusive_results if result.ended in ("plan", "decided"))
     survived = sum(
         survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative) for result in complete
     )
@@ -71,7 +72,7 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
     if history.problems:
         warning = history.problems[0]
     elif inconclusive > passed:
-        [(most_common_reason, _)] = reasons.most_common(1)
+        [(most_common_reason, _)] = first_reasons.most_common(1)
         warning = f"most trials were inconclusive: {most_common_reason}"
     elif not passed:
         warning = "no trial finished; raise --budget"

@@ -81,7 +81,10 @@ class Trial:
 
     @property
     def reason(self) -> str:
-        """The violation. The verdict's first reason may only say that later steps were not started."""
+        """The violated expectation's name and reason or, without one, the result's first reason.
+
+        The violation is preferred, because the first reason may only say that later steps were not started.
+        """
         violation = self.violation
         return f"{violation.name}: {violation.reason}" if violation else self.result.reasons[0]
 
@@ -110,7 +113,10 @@ class Trial:
 
     @property
     def suspect(self) -> str:
-        """The last fault that began before, or just after, the first lost write was acknowledged, or ""."""
+        """The name of the fault that probably lost writes, or "" if there is none.
+
+        It is the last fault that began before, or just after, the first lost write was acknowledged.
+        """
         # A workload's ``astray`` has its first lost writes or, without any, its first duplicated ones.
         loads = self.verdict.workload.values() if self.verdict else ()
         first_lost_s = min(
@@ -154,12 +160,10 @@ class TrialRunner:
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
         """Run schedules and yield results as they finish. Closing the generator cancels running trials."""
         pool = self._pool
-        pool.parallel, pool.reset, pool.arguments, pool.note = (
-            self.parallel,
-            self.reset,
-            self.arguments,
-            self.note,
-        )
+        pool.parallel = self.parallel
+        pool.reset = self.reset
+        pool.arguments = self.arguments
+        pool.note = self.note
         with self.processes() as pool.processes:
             self._is_stopped = lambda: bool(pool.processes.stopped)
             try:
@@ -178,6 +182,7 @@ class TrialRunner:
 
         A None among ``schedules`` means that no schedule is ready yet.
         """
+        # Trials with the same non-empty network key share that network, so the pool runs them serially.
         network = "existing" if self.reset or shared_network(self.scenario.network) else ""
         schedule: Schedule | None = None
         has_more = True
@@ -252,15 +257,16 @@ class TrialRunner:
                 return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
+        # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
         steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
         # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
         fallback_round = schedule[-1 if result.counts else 0].round
         last_round = max((s.round for s in steps if self.space.name(s) in victims), default=fallback_round)
-        ran = tuple(step for step in steps if step.round <= last_round)
-        fault_summary = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(ran))
+        executed = tuple(step for step in steps if step.round <= last_round)
+        fault_summary = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(executed))
         self.note(f"{result.trial.number:>4}  {result.outcome}: {fault_summary}")
-        trial = Trial(schedule, ran, result, verdict)
+        trial = Trial(schedule, executed, result, verdict)
         self._discard_node_data(trial)
         return trial
 

@@ -29,11 +29,13 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     Nodes that crashed come first, then those with fatal lines.
     """
     nodes_with_fatal, nodes_with_errors, nodes_with_warnings = (dict[str, list[str]]() for _ in range(3))
-    for node in _header(run)[0]:
+    nodes, _ = _header(run)
+    for node in nodes:
         fatal_lines: list[str] = []
         last_errors: deque[str] = deque(maxlen=MAX_LINES)
         warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
         for line in _lines(run / "logs" / f"{node}.log"):
+            # The lines that follow a fatal one are kept too, because they hold its stack trace.
             if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line)):
                 fatal_lines.append(line)
             elif _ERROR.search(line):
@@ -89,7 +91,10 @@ def upstream_report(finding: Counterexample, scenario_text: str, run: Path | Non
         _fenced(finding.reason),
         f"The failure was {finding.status}.",
     ]
-    if run and (programs := _header(run)[1]):
+    programs: list[str] = []
+    if run:
+        _, programs = _header(run)
+    if programs:
         parts += ["## Versions", _fenced("\n".join(programs))]
         parts.append("If these are wrappers, add the version of the program that they start.")
     parts += [
@@ -98,12 +103,14 @@ def upstream_report(finding: Counterexample, scenario_text: str, run: Path | Non
         f"and run `seatrial run {finding.file.name}`.",
         _fenced(scenario_text, "yaml"),
     ]
-    for node, lines in list(error_lines(run).items() if run else ())[:MAX_NODES]:
+    lines_by_node = error_lines(run) if run else {}
+    for node, lines in list(lines_by_node.items())[:MAX_NODES]:
         parts += [f"## Errors in the log of `{node}`", _fenced("\n".join(lines))]
     return "\n\n".join(parts) + "\n"
 
 
 def _fenced(text: str, language: str = "text") -> str:
-    """Quote text with a fence that it cannot close."""
-    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
+    """Return a Markdown code block whose fence is longer than any run of backticks in the text."""
+    longest_backtick_run = max(map(len, re.findall("`+", text)), default=0)
+    fence = "`" * max(3, longest_backtick_run + 1)
     return f"{fence}{language}\n{text.rstrip()}\n{fence}"

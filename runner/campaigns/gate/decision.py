@@ -44,11 +44,16 @@ def decide(
     problems: Sequence[str] = (),
     interrupted: Sequence[Result] = (),
 ) -> Decision:
-    """Evaluate every rule. ``problems`` describe started trials that are not accounted for."""
+    """Evaluate every rule, and return the gate's decision.
+
+    ``problems`` describe started trials that are not accounted for.
+    """
     by_series = defaultdict[str, list[Result]](list)
     for result in results:
         by_series[result.trial.series].append(result)
     tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in gate.series)
+    # No allowance excuses a failed container or an unreadable journal. These rules are listed only if they
+    # found such a gap.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
     checked_rules = (
         *(rule for rule in inexcusable if rule.gaps),

@@ -423,7 +423,7 @@ class _Reader:
         return scenario, series
 
     def _format_argument(self, value: Any, loc: Loc) -> str:
-        """Format a value as a command-line argument. A scalar keeps its source text (``words``), if known."""
+        """Format a value as a command-line argument. A scalar keeps its text in the gate file, if known."""
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)
         return self._document.scalar_texts.get(loc) or format_scalar(value)

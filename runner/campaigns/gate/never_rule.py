@@ -54,7 +54,7 @@ def _always_checked(scenario: Scenario) -> set[str]:
 
 
 def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
-    """Yield an ``always`` expectation for each invariant that the scenario checks only in a window."""
+    """Yield (predicate name, ``always`` expectation) for each invariant that is checked only in a window."""
     not_always_checked = _INVARIANTS - _always_checked(scenario)
     for expectation in scenario.expect:
         for member in filter(is_irreversible, _members(expectation.that)):
@@ -147,7 +147,10 @@ def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[st
 
 
 def _members(expression: That) -> list[That]:
-    """Flatten a list. A negation stays whole: ``not: {log: …}`` is violated when the line appears."""
+    """Return the conditions that must all hold for an expression to hold, with nested lists flattened.
+
+    A negation stays whole: ``not: {log: …}`` is violated when the line appears.
+    """
     return (
         [member for part in expression.parts for member in _members(part)]
         if isinstance(expression, All)

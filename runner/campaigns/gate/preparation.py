@@ -15,7 +15,7 @@ from runner.campaigns.model import Baseline, Gate
 
 
 def load_resumed(file: Path) -> tuple[Path | None, GateState | None]:
-    """Return the folder and state of the gate to resume; None for a gate file."""
+    """Return the folder and state of the gate to resume, or (None, None) if ``file`` is a gate file."""
     if not (file.is_dir() or file.name == FILE):
         return None, None
     path = file if file.is_dir() else file.parent
@@ -41,7 +41,9 @@ def choose_baseline(
     *,
     note: Callable[[str], None],
 ) -> tuple[Gate, Baseline | None]:
-    """Resolve the baseline. A resumed gate keeps the one it began with, so a retry cannot drop it.
+    """Return the gate with its baseline's path filled in, and that baseline, if there is one.
+
+    A resumed gate keeps the baseline that it began with, so a retry cannot drop it.
 
     ``named`` is the value of ``--baseline``. ``own`` and ``stored`` are a resumed gate's folder and state.
     """

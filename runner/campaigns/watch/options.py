@@ -22,6 +22,7 @@ from runner.campaigns.watch.retention import Retention
 LOCAL = Path("/etc/localtime")
 BYTES = {"MB": 1e6, "GB": 1e9, "TB": 1e12, "MiB": 2.0**20, "GiB": 2.0**30, "TiB": 2.0**40}
 DAY_S = 86400.0
+_DAY_MINUTES = 24 * 60
 
 
 def parse_seconds(text: str) -> float:
@@ -46,10 +47,10 @@ def hours(text: str) -> tuple[int, int]:
         start_hour, start_minute, end_hour, end_minute = map(int, match.groups())
         start = start_hour * 60 + start_minute
         end = end_hour * 60 + end_minute
-        are_valid_times = max(start_minute, end_minute) < 60 and max(start, end) <= 1440
+        are_valid_times = max(start_minute, end_minute) < 60 and max(start, end) <= _DAY_MINUTES
         # Equal times could mean no time or the whole day.
-        if are_valid_times and start % 1440 != end % 1440:
-            return start % 1440, end
+        if are_valid_times and start % _DAY_MINUTES != end % _DAY_MINUTES:
+            return start % _DAY_MINUTES, end
     raise ValueError(f"invalid hours '{text}': expected a range such as 22:00-06:00")
 
 
@@ -60,8 +61,9 @@ def days(text: str) -> frozenset[int]:
         first, dash, last = (p.strip()[:3] for p in part.partition("-"))
         if first not in DAYS or (dash and last not in DAYS):
             raise ValueError(f"invalid weekdays '{text}': expected a range (mon-fri) or a list (mon,wed,sat)")
-        begins, ends = DAYS.index(first), DAYS.index(last if dash else first)
-        weekdays |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}  # fri-mon wraps around
+        first_day, last_day = DAYS.index(first), DAYS.index(last if dash else first)
+        day_count = (last_day - first_day) % 7 + 1  # fri-mon wraps around
+        weekdays |= {(first_day + offset) % 7 for offset in range(day_count)}
     return frozenset(weekdays)
 
 

@@ -140,4 +140,4 @@ def _droppable_size(folder: Path) -> int:
 def _size(path: Path) -> int:
     """Return the disk usage of a file or directory tree in bytes."""
     files = path.rglob("*") if path.is_dir() and not path.is_symlink() else [path]
-    return sum(p.lstat().st_blocks * 512 for p in files)
+    return sum(file.lstat().st_blocks * 512 for file in files)  # st_blocks counts 512-byte units

@@ -48,7 +48,7 @@ class Method:
         ``number`` is its position, counted from 1. ``anchor`` and ``pause_s`` give the next step's start
         time, and ``until`` its start condition from a preceding ``wait``.
         """
-        given_name = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
+        given_name = (raw.get("name") or raw.get("ref")) if isinstance(raw, Mapping) else None
         label = f"activity '{given_name}'" if given_name else f"activity {number} of the method"
         raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
@@ -122,13 +122,14 @@ class Method:
                     Omission(label, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )
                 return
+            is_absolute = start.anchor == "steady"
             # An absolute time cannot also wait for the previous activity to end.
-            if start.anchor == "steady" and self.anchor.startswith("end of "):
+            if is_absolute and self.anchor.startswith("end of "):
                 reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
                 self.left_out.append(Omission(f"the wait for the step before {label}", reason))
             # An absolute time that earlier pauses have already passed causes no further wait.
-            earliest_s = self.pause_s if start.anchor == "steady" and not self.anchor else offset_s
-            anchor = "" if start.anchor == "steady" else str(replace(start, plus=Duration(0)))
+            earliest_s = self.pause_s if is_absolute and not self.anchor else offset_s
+            anchor = "" if is_absolute else str(replace(start, plus=Duration(0)))
             self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)
         else:
             self.pause_s += before_s
@@ -147,7 +148,11 @@ class Method:
 
 
 def _pauses(raw: Any) -> tuple[float, float, dict[str, Any]]:
-    """Return the pauses before and after in seconds, plus unresolved ones such as ``${pause}``."""
+    """Parse an activity's ``pauses`` into (seconds before, seconds after, unresolved fields).
+
+    The last item is ``{"pauses": …}`` with the values that are not plain seconds, such as ``${pause}``. It is
+    empty if there are none.
+    """
     if raw is None:
         return 0.0, 0.0, {}
     if not isinstance(raw, Mapping):

@@ -47,7 +47,8 @@ def _anchor_step(step: Step, steps: Mapping[str, Step]) -> Step | None:
     """Return the step whose start or end this step's ``at`` refers to, if any."""
     if step.at is None or step.at.anchor not in ("start", "end"):
         return None
-    return steps.get(split_occurrence(step.at.name)[0])
+    anchor_name, _ = split_occurrence(step.at.name)
+    return steps.get(anchor_name)
 
 
 def _duration_s(step: Step, units: Mapping[str, float]) -> float:

@@ -89,8 +89,8 @@ def _list_item_lines(value: Any, indent: int) -> list[str]:
     one_line = f"{' ' * indent}- {flow(value)}"
     if len(one_line) <= WIDTH or not value or not isinstance(value, Mapping | list | tuple):
         return [one_line]
-    inner = _block_lines(value, indent + 2)
-    return [f"{' ' * indent}- {inner[0].lstrip()}", *inner[1:]]
+    first_line, *other_lines = _block_lines(value, indent + 2)
+    return [f"{' ' * indent}- {first_line.lstrip()}", *other_lines]
 
 
 def comment(text: str) -> list[str]:

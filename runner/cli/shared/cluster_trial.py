@@ -114,5 +114,8 @@ def _fetch(job: RunnerJob, out: Path) -> TrialResult:
         console.note(output.rstrip())
         return TrialResult(job.name, code, None, None, "the runner in the cluster rejected the trial")
     verdict = read_verdict(directory)
-    message = "" if verdict else "there is no verdict: " + (output.strip().splitlines() or [""])[-1]
+    message = ""
+    if not verdict:
+        last_output_line = (output.strip().splitlines() or [""])[-1]
+        message = f"there is no verdict: {last_output_line}"
     return TrialResult(job.name, code, verdict, directory, message)

@@ -87,9 +87,8 @@ def inject(step: str, run: str | os.PathLike[str] | None, seed: int | None, *, j
         console.out(f"{reply['trial']} is scheduled: it waits for {clean(reply['waits'])}")
     else:
         targets = reply.get("targets") or ()
-        console.out(
-            f"injected {reply.get('trial', 'the fault')}{f': {format_names(targets)}' if targets else ''}"
-        )
+        target_list = f": {format_names(targets)}" if targets else ""
+        console.out(f"injected {reply.get('trial', 'the fault')}{target_list}")
     return exit_codes.HELD
 
 

@@ -45,4 +45,7 @@ def print_conversion(
         return
     for omission in left_out:
         console.note(clean(f"left out: {omission}"))
-    console.out(text if output is None else then, end="" if output is None else "\n")
+    if output is None:
+        console.out(text, end="")
+    else:
+        console.out(then)

@@ -49,7 +49,8 @@ def check_files(
         file_problems, file_warnings, size = _check_gate(file, network)
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
-        sizes.update({str(file): size} if size else {})
+        if size:
+            sizes[str(file)] = size
     if json:
         rows = [asdict(problem) for problem in problems]
         console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
@@ -81,11 +82,10 @@ def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequen
         *(requirement.message for requirement in loaded.missing),
         *check_configured_baseline(loaded.gate),
     ]
-    plan_problems = [
-        problem
-        for scenario in loaded.scenarios.values()
-        for problem in inputs.plan_problems(Path(scenario.file), scenario)[0]
-    ]
+    plan_problems: list[Problem] = []
+    for scenario in loaded.scenarios.values():
+        scenario_problems, _ = inputs.plan_problems(Path(scenario.file), scenario)
+        plan_problems += scenario_problems
     return (
         plan_problems,
         warnings,

@@ -45,7 +45,7 @@ run_folder = exit_on_input_error()(loading.find_run)
 
 
 def is_gate(file: Path) -> bool:
-    """Return whether a file is a gate file; parse it only if it contains the word ``gate``."""
+    """Return whether a file is a gate file; parse it only if its first 64 KiB contain ``gate``."""
     try:
         with file.open("rb") as text:
             if b"gate" not in text.read(1 << 16):

@@ -50,7 +50,8 @@ def run_all(
                 ):
                     waiting.remove(index)
             for ended in pool.wait():
-                results[ended.key.number] = result = _trial_result(ended.key.series, ended)
+                result = _trial_result(ended.key.series, ended)
+                results[ended.key.number] = result
                 if not options.quiet:
                     outcome = result.verdict["verdict"] if result.verdict else "no verdict"
                     console.note(
@@ -62,7 +63,7 @@ def run_all(
         console.note(f"seatrial: {len(files) - len(results)} of {len(files)} trials were not started")
     if processes.stopped:
         console.note(f"seatrial: ended by {processes.stopped}; the trials that ran have healed")
-    return [results[index] for index in sorted(results)], bool(processes.stopped)
+    return [results[number] for number in sorted(results)], bool(processes.stopped)
 
 
 def _trial_result(label: str, ended: ProcessExit[GateTrial]) -> TrialResult:
@@ -70,7 +71,8 @@ def _trial_result(label: str, ended: ProcessExit[GateTrial]) -> TrialResult:
     verdict: dict[str, Any] | None = None
     with suppress(ValueError):
         verdict = json.loads(ended.out)
-    code, message = ended.code, ended.last_error_line if ended.code else ""
+    code = ended.code
+    message = ended.last_error_line if code else ""
     if code < 0:
         code, message = exit_codes.ABORTED, f"the trial's process was killed by signal {-code}"
     return TrialResult(label, code, verdict, directory=None, message=message)

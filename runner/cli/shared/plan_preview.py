@@ -33,7 +33,8 @@ def format_plan(planned: Plan, seed: int | None) -> str:
     """Format a plan, with a hint on reproducing it if the seed was random."""
     from runner.plan.render import formats
 
-    text = formats.text(planned, width=console.size()[0])
+    width, _ = console.size()
+    text = formats.text(planned, width=width)
     if seed is not None or planned.scenario.seed is not None:
         return text
     return f"{text}\nthe seed is random: 'seatrial run … --seed {planned.seed}' reproduces this plan\n"

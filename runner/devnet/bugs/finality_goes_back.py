@@ -32,10 +32,12 @@ class FinalityGoesBack(Core):
     def facts(self, now: Now) -> dict[str, Any]:
         """Report a stale finalized block for ``WHILE_S`` seconds after a restart."""
         facts = super().facts(now)
+        # ``_started_at`` is None until the first event, while the ledger is still as it was restored.
         restored = self._restored_height if self._started_at is not None else self.ledger.finalized.height
         if restored > LAG and (self._started_at is None or now.mono - self._started_at < WHILE_S):
             # Report the 16 finalized blocks that end ``LAG`` blocks below the restored height.
-            stale = self.ledger.final[max(0, restored - LAG - 15) : restored - LAG + 1]
+            stale_height = restored - LAG
+            stale = self.ledger.final[max(0, stale_height - 15) : stale_height + 1]
             facts["recent"] = [[block.height, block.hash] for block in stale]
             facts["finalized"] = facts["recent"][-1]
         return facts

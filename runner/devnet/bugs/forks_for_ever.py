@@ -22,8 +22,8 @@ class ForksForEver(Core):
         """Reject a block that forks more than ``DEPTH`` blocks below the head."""
         ledger = self.ledger
         parent = ledger.get(block.parent)
-        deep = parent is not None and ledger.head.height - parent.height > DEPTH
-        if deep and parent is not None and not ledger.knows(block.hash):
+        is_deep_fork = parent is not None and ledger.head.height - parent.height > DEPTH
+        if is_deep_fork and not ledger.knows(block.hash):
             self.out.append(
                 Log(f"refused block {block.height} from {sender}: it would undo more than {DEPTH} blocks")
             )

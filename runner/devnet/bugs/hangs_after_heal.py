@@ -31,6 +31,7 @@ class HangsAfterHeal(Core):
         peers = len(self.ups())
         if peers > self._peak_peers:
             self._peak_peers = self._fewest_since_peak = peers
+        # A third was lost if at most two thirds of the peak remained.
         if self._peak_peers >= 3 and self._fewest_since_peak * 3 <= self._peak_peers * 2:
             self._hung = True
 

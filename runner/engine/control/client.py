@@ -156,7 +156,9 @@ def newest_live_run(folder: Folder) -> str | None:
     except OSError:
         return None
     candidates = [(_socket_mtime(run), run) for run in runs]
-    return next((run for mtime, run in sorted(candidates, reverse=True) if mtime and is_listening(run)), None)
+    newest_first = sorted(candidates, reverse=True)
+    # A modification time of 0 means that the run has no socket.
+    return next((run for mtime, run in newest_first if mtime and is_listening(run)), None)
 
 
 def _socket_mtime(run: str) -> float:

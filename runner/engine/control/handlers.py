@@ -100,6 +100,7 @@ class ControlRequests:
         if not fields.get("argv"):
             raise RequestRefused("no command to execute was given")
         started = self._live.driver.link.request("exec", **fields)
+        # Register the PID, so that ``wait`` requests can add their reply callbacks until the command exits.
         self._live.agent_events.waiting[started["pid"]] = []
         reply({"pid": started["pid"]})
 

@@ -22,13 +22,10 @@ from runner.scenario.model import Network
 
 
 def check_hosts(network: Network) -> Iterator[Capability]:
-    """Start the network's agents and yield each host's capabilities.
-
-    The two flags of a ``Capability`` say whether it is available, and whether trials need it.
-    """
+    """Start the network's agents and yield each host's capabilities."""
     if network.deploy is not None:
         summary = f"{len(drivers.nodes_of(network))} will be deployed; each trial then checks their hosts"
-        yield Capability(node_term(network.driver), True, True, summary)
+        yield Capability(node_term(network.driver), ok=True, needed=True, detail=summary)
         return
     driver = drivers.driver_of(network, folder=".")
     with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
@@ -36,30 +33,30 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
             capabilities_by_host = driver.link.capabilities
         except NetworkError as error:
-            yield Capability("agents", False, True, str(error))
+            yield Capability("agents", ok=False, needed=True, detail=str(error))
             return
         finally:
             leftovers = driver.close()
     summary = f"{len(driver.nodes)} found, by an agent on each of {len(capabilities_by_host)} hosts"
-    yield Capability(node_term(network.driver), True, True, summary)
+    yield Capability(node_term(network.driver), ok=True, needed=True, detail=summary)
     if leftovers:
         yield Capability(
-            "agents", False, True, "; ".join(leftovers), "the agents exit automatically within a minute"
+            "agents",
+            ok=False,
+            needed=True,
+            detail="; ".join(leftovers),
+            remedy="the agents exit automatically within a minute",
         )
+    # There is no scenario, so check every requirement that a remote host can meet, without a step's name.
+    requirements = {name: RequiredBy("") for name in REQUIREMENT_NAMES if name not in LOCAL_ONLY}
     for host, capabilities in capabilities_by_host.items():
-        problems = [
-            str(problem)
-            for problem in missing_capabilities(
-                {
-                    requirement: RequiredBy("")
-                    for requirement in REQUIREMENT_NAMES
-                    if requirement not in LOCAL_ONLY
-                },
-                capabilities,
-                host,
-            )
-        ]
-        yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
+        problems = [str(problem) for problem in missing_capabilities(requirements, capabilities, host)]
+        yield Capability(
+            f"host {host}",
+            ok=not problems,
+            needed=False,
+            detail="; ".join(problems) or "supports every fault",
+        )
     if len(capabilities_by_host) > 1:
         yield from _check_verification(
             driver.link.probe_routes, alone=len(capabilities_by_host) == len(driver.nodes)
@@ -74,16 +71,20 @@ def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capabil
     """
     name = "verification of partitions"
     if routes.unreachable:
-        yield Capability(name, False, False, describe_unreachable(routes.unreachable), OPEN_PORTS)
+        yield Capability(
+            name, ok=False, needed=False, detail=describe_unreachable(routes.unreachable), remedy=OPEN_PORTS
+        )
     elif routes.routed:
         ports = sorted({port for targets in routes.routed.values() for _, _, port in targets})
         detail = (
             f"UDP ports 9 and 19 are blocked, so probes use the nodes' ports: {', '.join(map(str, ports))}"
         )
-        yield Capability(name, True, False, detail)
+        yield Capability(name, ok=True, needed=False, detail=detail)
     if alone:
         remedy = "link faults can be injected, but their trials cannot hold"
-        yield Capability("verification of link faults", False, False, LINKS_UNMEASURED, remedy)
+        yield Capability(
+            "verification of link faults", ok=False, needed=False, detail=LINKS_UNMEASURED, remedy=remedy
+        )
 
 
 def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:

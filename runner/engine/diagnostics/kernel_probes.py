@@ -24,6 +24,7 @@ from faults.agent.local_startup import boot
 
 PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH = 0x4206, 0x4207, 17
 WALL = 0x40000000
+"""The ``__WALL`` flag of waitpid: wait for any kind of child or tracee."""
 Result = dict[str, "bool | str"]
 
 
@@ -142,7 +143,8 @@ def _in_child(work: Callable[[], None]) -> None:
         except ValueError:
             code = 255
         os._exit(code)
-    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    _, wait_status = os.waitpid(pid, 0)
+    code = os.waitstatus_to_exitcode(wait_status)
     if code:
         raise (
             OSError(code, os.strerror(code))
@@ -168,7 +170,8 @@ def _rewrite_vdso(pid: int) -> None:
         address_range = next((line.split()[0] for line in maps if line.rstrip().endswith("[vdso]")), None)
     if address_range is None:
         raise ValueError("no vDSO")
-    last_address = int(address_range.split("-")[1], 16) - 1
+    _, _, end_hex = address_range.partition("-")  # START-END, where END is exclusive
+    last_address = int(end_hex, 16) - 1
     memory_fd = os.open(f"/proc/{pid}/mem", os.O_RDWR)
     os.pwrite(memory_fd, b"\x5a", last_address)
     if os.pread(memory_fd, 1, last_address) != b"\x5a":

@@ -32,7 +32,7 @@ def check_machine() -> list[Capability]:
 def _check_python() -> Capability:
     version = platform.python_version()
     ok = sys.version_info >= OLDEST_PYTHON
-    return Capability("Python", ok, True, version, "Python 3.11 or newer is needed")
+    return Capability("Python", ok=ok, needed=True, detail=version, remedy="Python 3.11 or newer is needed")
 
 
 def run_probes() -> tuple[Mapping[str, Any], str]:
@@ -62,7 +62,9 @@ def run_probes() -> tuple[Mapping[str, Any], str]:
 def _kernel_capabilities(results: Mapping[str, Any], probe_error: str) -> list[Capability]:
     """Convert probe results to capabilities; report only namespaces if those were refused."""
     if probe_error or "namespaces" not in results:
-        return [Capability("namespaces", False, True, "cannot be created", probe_error)]
+        return [
+            Capability("namespaces", ok=False, needed=True, detail="cannot be created", remedy=probe_error)
+        ]
     # Each row: probe key, displayed name, whether local trials need it, and remedy.
     rows = (
         ("namespaces", "user, network, process and mount namespaces", True, ""),
@@ -75,11 +77,12 @@ def _kernel_capabilities(results: Mapping[str, Any], probe_error: str) -> list[C
         ("htb", "htb", False, _module_remedy("sch_htb", "linux-modules-extra")),
         ("nfqueue", "NFQUEUE", False, _module_remedy("nfnetlink_queue and xt_NFQUEUE")),
     )
-    return [
-        Capability(name, bool(result["ok"]), needed, str(result["detail"]), "" if result["ok"] else remedy)
-        for key, name, needed, remedy in rows
-        for result in [results.get(key, {"ok": False, "detail": "not checked"})]
-    ]
+    capabilities = []
+    for key, name, needed, remedy in rows:
+        result = results.get(key, {"ok": False, "detail": "not checked"})
+        ok = bool(result["ok"])
+        capabilities.append(Capability(name, ok, needed, str(result["detail"]), "" if ok else remedy))
+    return capabilities
 
 
 def _agent() -> Capability:
@@ -89,27 +92,28 @@ def _agent() -> Capability:
         from runner.networks.agents.link import AgentLink, LinkError
         from runner.networks.local import AGENT
     except ImportError as error:
-        return Capability(name, False, True, f"cannot be loaded: {error}", "reinstall Seatrial")
-    # Each pipe is (read end, write end).
-    to_agent, from_agent = os.pipe(), os.pipe()
+        return Capability(
+            name, ok=False, needed=True, detail=f"cannot be loaded: {error}", remedy="reinstall Seatrial"
+        )
+    agent_stdin, to_agent = os.pipe()
+    from_agent, agent_stdout = os.pipe()
     try:
         child = subprocess.Popen(
             [sys.executable, "-E", "-s", str(AGENT)],
-            stdin=to_agent[0],
-            stdout=from_agent[1],
+            stdin=agent_stdin,
+            stdout=agent_stdout,
             stderr=subprocess.PIPE,
             start_new_session=True,
             cwd="/",
         )
     finally:
-        os.close(to_agent[0])
-        os.close(from_agent[1])
-    link = AgentLink(from_agent[0], to_agent[1], lambda event: None)
+        os.close(agent_stdin)
+        os.close(agent_stdout)
+    link = AgentLink(from_agent, to_agent, lambda event: None)
     try:
         hello = link.handshake(within_s=10)
-        addresses = link.request("create", nodes=[_dummy_node("a"), _dummy_node("b")], within_s=10)[
-            "addresses"
-        ]
+        created = link.request("create", nodes=[_dummy_node("a"), _dummy_node("b")], within_s=10)
+        addresses = created["addresses"]
         capability_names = sorted(
             capability
             for capability, supported in (hello.get("capabilities") or {}).items()
@@ -118,11 +122,13 @@ def _agent() -> Capability:
         detail = f"responded and created {len(addresses)} nodes" + (
             "; capabilities: " + ", ".join(capability_names) if capability_names else ""
         )
-        return Capability(name, True, True, detail)
+        return Capability(name, ok=True, needed=True, detail=detail)
     except (LinkError, KeyError, TypeError) as error:
         link.close()
         stderr = _wait_for_exit(child)
-        return Capability(name, False, True, stderr or str(error), "see what is missing above")
+        return Capability(
+            name, ok=False, needed=True, detail=stderr or str(error), remedy="see what is missing above"
+        )
     finally:
         link.close()
         _wait_for_exit(child)
@@ -161,7 +167,13 @@ def _check_optional() -> list[Capability]:
 
     is_root = os.geteuid() == 0
     return [
-        Capability("root", is_root, False, "yes" if is_root else "no", "not needed for local trials"),
+        Capability(
+            "root",
+            ok=is_root,
+            needed=False,
+            detail="yes" if is_root else "no",
+            remedy="not needed for local trials",
+        ),
         _check_cgroups(),
         *drivers.installed(),
         _check_chaostoolkit(),
@@ -175,9 +187,13 @@ def _check_chaostoolkit() -> Capability:
         "only 'activity' and 'probe' need it: pip install chaostoolkit-lib",
     )
     try:
-        return Capability(name, True, False, f"chaostoolkit-lib {version('chaostoolkit-lib')}", "")
+        return Capability(
+            name, ok=True, needed=False, detail=f"chaostoolkit-lib {version('chaostoolkit-lib')}", remedy=""
+        )
     except PackageNotFoundError:
-        return Capability(name, False, False, "chaostoolkit-lib is not installed", remedy)
+        return Capability(
+            name, ok=False, needed=False, detail="chaostoolkit-lib is not installed", remedy=remedy
+        )
 
 
 def _check_cgroups() -> Capability:
@@ -189,10 +205,10 @@ def _check_cgroups() -> Capability:
     errors = {controller: works(controller) for controller in labels}
     working = [labels[controller] for controller, error in errors.items() if error is None]
     problems = [f"{labels[controller]}: {error}" for controller, error in errors.items() if error is not None]
-    detail = "; ".join(
-        [f"can limit {', '.join(working)}"] * bool(working) + [f"cannot limit {text}" for text in problems]
-    )
-    return Capability("cgroups", not problems, False, detail, remedy)
+    clauses = [f"can limit {', '.join(working)}"] if working else []
+    clauses += [f"cannot limit {text}" for text in problems]
+    detail = "; ".join(clauses)
+    return Capability("cgroups", ok=not problems, needed=False, detail=detail, remedy=remedy)
 
 
 def _module_remedy(module: str, package: str = "") -> str:
@@ -205,7 +221,7 @@ def _ptrace_remedy() -> str:
     with suppress(OSError):
         scope = Path("/proc/sys/kernel/yama/ptrace_scope").read_text().strip()
         if scope in ("1", "2", "3"):
-            value = "0" if scope != "3" else "0 and reboot"
+            value = "0" if scope != "3" else "0 and reboot"  # a running kernel cannot leave scope 3
             return f"kernel.yama.ptrace_scope is {scope}; as root: sysctl kernel.yama.ptrace_scope={value}"
     return (
         "clock skew needs ptrace; in a container, use --cap-add SYS_PTRACE --security-opt seccomp=unconfined"

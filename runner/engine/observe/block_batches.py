@@ -40,18 +40,18 @@ class BlockBatches:
             self._first_tip = height
         # After a small advance, queue every height since the previous tip. After any other move, start over.
         if self._tips and 0 < height - self._tips[-1] <= MAX_SKIPPED:
-            self._height_below_recent, self._recent_heights = (
-                self._tips[0],
-                list(range(self._tips[-1], height)),
-            )
-            self._tips = [self._tips[-1], height]
+            older_tip, previous_tip = self._tips[0], self._tips[-1]  # the same if only one tip is known
+            self._height_below_recent = older_tip
+            self._recent_heights = list(range(previous_tip, height))
+            self._tips = [previous_tip, height]
         else:
             self._tips, self._recent_heights = [height], []
 
     def restarted(self) -> None:
         """Discard the previous process's tips. Old blocks that were not read yet may have been replaced."""
         self._tips, self._first_tip, self._recent_heights = [], None, []
-        self._old_heights = None if self._old_heights is None else []
+        if self._old_heights is not None:  # None means that the sample has yet to be chosen
+            self._old_heights = []
 
     def next_heights(self, count: int) -> list[int]:
         """Remove and return at most ``count`` queued heights to read in the next round.
@@ -60,7 +60,9 @@ class BlockBatches:
         from before the run fill the remaining places.
         """
         # Two places are reserved for the blocks below and above the recent heights.
-        recent, self._recent_heights = self._recent_heights[: count - 2], self._recent_heights[count - 2 :]
+        recent_count = count - 2
+        recent = self._recent_heights[:recent_count]
+        self._recent_heights = self._recent_heights[recent_count:]
         heights = list(dict.fromkeys([self._height_below_recent, *recent, self._tips[-1]])) if recent else []
         while self._old_heights and len(heights) < count:
             heights.append(self._old_heights.pop(0))

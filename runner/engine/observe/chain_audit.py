@@ -55,9 +55,8 @@ def audit(
         round_requests = [
             {**audits[key].request(requests, height), "key": key} for key, height in heights.items()
         ]
-        responses = fetch(
-            round_requests, max(TIMEOUT_S, *(request.get("timeout", 0.0) for request in round_requests))
-        )
+        timeout_s = max(TIMEOUT_S, *(request.get("timeout", 0.0) for request in round_requests))
+        responses = fetch(round_requests, timeout_s)
         if responses is None:
             break
         for key, height in heights.items():
@@ -89,6 +88,8 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
 
 
 class _NodeAudit:
+    """The audit of one fact at one node: the heights to read, and the block hashes read so far."""
+
     def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
         assert chain.lookup is not None
         self._fact = chain.fact
@@ -132,7 +133,7 @@ class _NodeAudit:
             "bodies": {key: response.get("body", "")},
             "asked": {key: height},
         }
-        query.update(sample, 0.0, lambda node, at: at)
+        query.update(sample, t=0.0, wall_of=lambda node, at: at)  # times do not matter in an audit
         result = query.result(self._fact)
         if result == "found":
             self._hashes[height] = dict(query.points(self._fact))[height]
