@@ -105,7 +105,8 @@ class Scheduler:
         now = self._clock.timeline()
         resends: list[PlannedChange] = []
         prepared = self._upcoming(now + self._lease_s / 2)
-        upcoming, message = [change for change, _ in prepared], [entry for _, entry in prepared]
+        upcoming = [change for change, _ in prepared]
+        message = [entry for _, entry in prepared]
         if message == self._last_message and not self._pending_callbacks:
             return
         pending = [self._sent[key] for key in self._received_keys - self._started]
@@ -158,7 +159,8 @@ class Scheduler:
 
     def next_at(self) -> float | None:
         """Return the timeline time of the next change, if any."""
-        return next(iter(self._change_times[bisect_right(self._change_times, self._started_until) :]), None)
+        next_index = bisect_right(self._change_times, self._started_until)
+        return self._change_times[next_index] if next_index < len(self._change_times) else None
 
     def earliest_start(self) -> float:
         """Return the timeline time at which an interactive change should start.
@@ -203,6 +205,7 @@ class Scheduler:
             return
         self._started.add(event["key"])
         self._started_until = max(self._started_until, change.at_s)
+        # Each entry begins with its change's key.
         self._last_message = [entry for entry in self._last_message if entry[0] != event["key"]]
         # A change from a superseded plan was applied anyway: schedule a correction.
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):

@@ -33,6 +33,7 @@ class StallExtension:
         call after a stall.
         """
         if self._seconds is None and self._lost_s:
+            # An ``after`` expectation fails until it has held; an ``always`` expectation once it is violated.
             is_failing = any(
                 status.state != "held" if status.phase == "after" else status.answer is Answer.VIOLATED
                 for status in self._watch.pending(now)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from itertools import permutations
+from itertools import permutations, product
 from typing import NamedTuple
 
 from faults.agent.ports import numbers
@@ -60,11 +60,8 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
     reaches (``unreachable``), and those that are probed only through the nodes' own ports (``routed``).
     """
     blocks = effect.blocks()
-    for pairs in (
-        [(a, target) for a in sources for target in targets if a != target]
-        for sources in blocks
-        for targets in blocks
-    ):
+    for sources, targets in product(blocks, repeat=2):
+        pairs = [(source, target) for source in sources for target in targets if source != target]
         # All pairs between two groups have the same conditions, so the first stands for them all.
         port_cut = effect.on_link(*pairs[0], PortCut) if pairs else None
         if not pairs or not (port_cut or effect.is_cut(*pairs[0])):
@@ -75,8 +72,10 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
         elif port_cut and all(pair in routes.routed for pair in reachable):
             declared_ports = ports_of(plan)
             if not any(
-                _has_control_port(routes, pair, set(numbers(declared_ports[pair[1]], port_cut.ports)))
-                for pair in reachable
+                _has_control_port(
+                    routes, (source, target), set(numbers(declared_ports[target], port_cut.ports))
+                )
+                for source, target in reachable
             ):
                 a, b = min(reachable)
                 yield (

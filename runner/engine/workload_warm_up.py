@@ -47,11 +47,13 @@ class WarmUp:
         if event["event"] == "load" and self.ready is None:
             for node, update in event["nodes"].items():
                 self._acknowledged |= bool(update.get("acked"))
-                if (
+                # ``unknown`` is keyed by the reason for the unknown outcome.
+                has_responded = (
                     update.get("acked")
                     or update.get("refused")
                     or set(update.get("unknown", ())) - {"timeout"}
-                ):
+                )
+                if has_responded:
                     self._silent_senders.discard(node)
         elif event["event"] == "found" and event.get("of"):
             self._awaiting_written_key.discard("find")

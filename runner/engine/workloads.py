@@ -107,6 +107,7 @@ class WorkloadController:
         for name, entry in nodes.items():
             facts = entry.get("facts") or {}
             value = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
+            # The fact is a height, or a block as [height, hash].
             height = value[0] if isinstance(value, list | tuple) else value
             if isinstance(height, int):
                 self._heights[name] = height
@@ -116,11 +117,11 @@ class WorkloadController:
         latest, self._unrelayed_acks = self._unrelayed_acks, {}
         for name, writers in latest.items():
             workload = self._running_by_id[name]
-            # For each writer: its stream index, and its highest acknowledged number.
-            keys = {
-                node: [workload.senders.index(node), max(parse_ranges(acked))[1]]
-                for node, acked in writers.items()
-            }
+            keys: dict[str, list[int]] = {}
+            for node, acked in writers.items():
+                stream = workload.senders.index(node)
+                _, highest_number = max(parse_ranges(acked))
+                keys[node] = [stream, highest_number]
             for load_id in workload.ids:
                 with suppress(LinkError):  # the verdict reports unread pairs as a gap
                     self._live.driver.link.request("acknowledged", eye=True, load=load_id, keys=keys)
@@ -136,10 +137,8 @@ class WorkloadController:
         ``hold_s`` is the default hold of ``before`` expectations, which must be measured under load.
         """
         units, reasons = self._live.driver.network.units, []
-        hold_s = max(
-            (within_and_hold(expectation, units, hold_s)[1] for expectation in self._before_expectations),
-            default=0.0,
-        )
+        windows = (within_and_hold(expectation, units, hold_s) for expectation in self._before_expectations)
+        longest_hold_s = max((hold for _, hold in windows), default=0.0)
         for name, warm_up in self._warm_ups.items():
             if warm_up.ready is None:
                 if awaited := warm_up.awaited_client(now):
@@ -149,8 +148,10 @@ class WorkloadController:
                 emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
             if awaited := warm_up.awaited_control(now):
                 reasons.append(f"workload '{name}' needs {awaited}")
-            elif now < warm_up.ready + hold_s:
-                reasons.append(f"the 'before' expectations must hold for {hold_s:.1f} s under the workload")
+            elif now < warm_up.ready + longest_hold_s:
+                reasons.append(
+                    f"the 'before' expectations must hold for {longest_hold_s:.1f} s under the workload"
+                )
         return reasons[0] if reasons else ""
 
     def begin(self, zero: float) -> None:
@@ -246,11 +247,9 @@ class WorkloadController:
         The old stream ends, and the new one begins, at the first request that is due ``HAND_OVER_S`` from
         now.
         """
-        first_numbers = {
-            node: workload.number(node, self._live.clock.now() + HAND_OVER_S)
-            if node in workload.senders
-            else 0
-        }
+        is_sender = node in workload.senders
+        first_number = workload.number(node, self._live.clock.now() + HAND_OVER_S) if is_sender else 0
+        first_numbers = {node: first_number}
         for load_id in workload.ids:
             self._live.driver.link.request("hand_over", eye=True, load=load_id, of=first_numbers)
         self._start_streams(workload, (node,), first_numbers)
@@ -366,9 +365,8 @@ class WorkloadController:
             deadline = self._live.clock.now() + within_s
             for load_id in workload.ids:  # all read concurrently; the latest hand-over's result wins
                 fields["within"] = max(MIN_AUDIT_S, deadline - self._live.clock.now())
-                nodes |= self._request("seek", 2 * fields["within"] + DRAIN_S, load=load_id, **fields)[
-                    "nodes"
-                ]
+                reply = self._request("seek", 2 * fields["within"] + DRAIN_S, load=load_id, **fields)
+                nodes |= reply["nodes"]
         else:
             requests = WorkloadRequests(self._live.driver, self._folder)
             streams = [requests.read_back_request(load, name) for name in workload.readers]

@@ -102,7 +102,7 @@ class Elasticsearch:
 
     def _bulk(self, batch: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
         """Send one bulk request; return the documents to retry and the reason."""
-        body = b"".join(line({"create": {"_id": name}}) + text for name, text in batch)
+        body = b"".join(line({"create": {"_id": document_id}}) + encoded for document_id, encoded in batch)
         response = self._request("POST", f"/{self._stream}/_bulk", body, "application/x-ndjson")
         retries, reason = [], ""
         for document, item in zip(batch, response["items"], strict=True):
@@ -130,13 +130,13 @@ class Elasticsearch:
 
 def _next_batch(documents: Sequence[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:
     """Yield the leading documents that fit in one request, and always at least one."""
-    size = 0
-    for document in documents:
-        size += len(document[1])
-        is_first = size == len(document[1])
-        if size > MAX_BULK_BYTES and not is_first:
+    total_bytes = 0
+    for document_id, encoded in documents:
+        is_first = total_bytes == 0
+        total_bytes += len(encoded)
+        if total_bytes > MAX_BULK_BYTES and not is_first:
             return
-        yield document
+        yield document_id, encoded
 
 
 def _describe_rejection(error: HttpStatusError) -> str:

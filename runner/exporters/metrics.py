@@ -74,10 +74,8 @@ class Metrics:
                 samples = tuple(
                     ({"run": run, **labels} if run else labels, value) for labels, value in family.samples
                 )
-                existing = families.get(family.name)
-                families[family.name] = replace(
-                    family, samples=(*(existing.samples if existing else ()), *samples)
-                )
+                earlier_samples = families[family.name].samples if family.name in families else ()
+                families[family.name] = replace(family, samples=(*earlier_samples, *samples))
         return [*families.values(), *(family for family in self._campaign_metrics() if family.samples)]
 
     def _forget(self, cutoff: float) -> None:

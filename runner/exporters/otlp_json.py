@@ -40,9 +40,10 @@ def _value(value: Any) -> Message:
 
 
 def nanoseconds(wall: str | datetime) -> str:
-    """Convert a datetime or RFC 3339 string to Unix nanoseconds."""
+    """Convert a datetime or RFC 3339 string to Unix nanoseconds, as a decimal string."""
     parsed = datetime.fromisoformat(wall) if isinstance(wall, str) else wall
-    return f"{round(parsed.timestamp() * 1e6)}000"
+    microseconds = round(parsed.timestamp() * 1e6)
+    return f"{microseconds}000"
 
 
 def metrics(

@@ -44,6 +44,7 @@ class RunTrace:
             }
             if action == "run" and fields["run"] != self._name:
                 self.finish()
+                # Clear the old root span first, or the new one would become its child.
                 self._name, self._root_span, self._ended = fields["run"], None, False
                 self._root_span = self._start_span(f"seatrial {fields['scenario']}", details)
             elif action == "fault-began":

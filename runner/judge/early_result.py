@@ -31,11 +31,9 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
         for fault in verdict.faults
         if fault.name in judged_faults or "faults" in judged_faults
     )
-    return (
-        verdict
-        if faults_verified and all(result.verdict == "held" for result in verdict.expectations)
-        else None
-    )
+    if faults_verified and all(result.verdict == "held" for result in verdict.expectations):
+        return verdict
+    return None
 
 
 def is_proved(fault: FaultVerdict) -> bool:

@@ -35,7 +35,7 @@ EffectCheck = Callable[[JournalIndex, Occurrence], str]
 def missing_effect(
     index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> tuple[Evidence, str] | None:
-    """Return why a fault whose mechanism is verified does not count, and the remedy.
+    """Return why a fault whose mechanism is verified does not count, and the remedy; None if it counts.
 
     Journals of earlier versions lack the measurements, so their faults count.
     """
@@ -163,8 +163,9 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
                 len(limited_resources) > 1 and _owns_other_limit(index, occurrence, node)
             ):
                 return ""
-            samples = (event["nodes"].get(node) for event in index.usages)
-            for sample in (usage for usage in samples if usage and interval.start <= usage["at"] <= end):
+            usages = (event["nodes"].get(node) for event in index.usages)
+            samples = (usage for usage in usages if usage and interval.start <= usage["at"] <= end)
+            for sample in samples:
                 used_bytes = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
                 if sample.get("memory_failures") or used_bytes >= NEAR_LIMIT * limits[node]["memory"]:
                     return ""

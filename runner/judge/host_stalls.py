@@ -65,7 +65,8 @@ class Stall(NamedTuple):
 
     def lost_in(self, start: float, end: float) -> float:
         """Return the seconds lost within an interval, assuming an even loss over the whole stall."""
-        return self.lost_s * max(0.0, min(end, self.end) - max(start, self.start)) / (self.end - self.start)
+        overlap_s = max(0.0, min(end, self.end) - max(start, self.start))
+        return self.lost_s * overlap_s / (self.end - self.start)
 
 
 class HostStalls:
@@ -73,8 +74,9 @@ class HostStalls:
 
     def __init__(self, index: JournalIndex, unreported_s: float = 0.0) -> None:
         """Collect the stalls. Assume one in the last ``unreported_s`` seconds of a run in progress."""
-        pending = Stall(index.last_t - unreported_s, index.last_t, unreported_s, "unreported")
-        self._all = list(_disjoint([*_recorded(index), *([pending] if unreported_s else [])]))
+        unreported = Stall(index.last_t - unreported_s, index.last_t, unreported_s, "unreported")
+        assumed = [unreported] if unreported_s else []
+        self._all = list(_disjoint([*_recorded(index), *assumed]))
         self._starts = [stall.start for stall in self._all]
         self._ends = [stall.end for stall in self._all]
         self._disruptions = _disruptions(self._all)
@@ -199,7 +201,8 @@ def _merged(spans: Sequence[Span]) -> list[Span]:
     merged: list[Span] = []
     for start, end in sorted(spans):
         if merged and start <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(end, merged[-1][1])
+            previous_start, previous_end = merged[-1]
+            merged[-1] = previous_start, max(end, previous_end)
         else:
             merged.append((start, end))
     return merged
@@ -224,7 +227,8 @@ def extended_window(window: Window, stalls: HostStalls) -> Window | None:
     end = max(window.end, possible_end)  # never shorter than the original window
     # The result needs at least one sample after the new deadline.
     cut_short = frame.cut_short or ("the observation ended" if end < new_deadline + frame.sample_s else "")
-    spans = (*frame.spans[:-1], (frame.spans[-1][0], end))
+    *earlier_spans, (last_span_start, _) = frame.spans
+    spans = (*earlier_spans, (last_span_start, end))
     extended = replace(
         frame, limit=new_deadline, closes=frame.closes + shift_s, spans=spans, cut_short=cut_short
     )
@@ -406,9 +410,8 @@ class StallReview:
         """
         late_openings, last_increase = self._late_openings(window), failures[0]
         for previous, sample in pairwise(failures):
-            if sample.finding.distance is None or sample.finding.distance > (
-                previous.finding.distance or 0.0
-            ):
+            distance, previous_distance = sample.finding.distance, previous.finding.distance or 0.0
+            if distance is None or distance > previous_distance:
                 last_increase = sample
         return any(start <= failures[0].t and last_increase.t <= end for start, end in late_openings)
 
@@ -440,12 +443,15 @@ class StallReview:
             gained = rise.gain - (finding.distance or 0.0)
             # If less than half of the window was undisrupted, the gain proves nothing. Otherwise extrapolate
             # it, plus one for rounding if there was any, to the whole window.
-            return free_fraction < 0.5 or (
-                free_fraction < 1 - EPSILON and (gained + min(1, gained)) / free_fraction > rise.gain
-            )
+            if free_fraction < 0.5:
+                return True
+            extrapolated_gain = (gained + min(1, gained)) / free_fraction
+            was_disrupted = free_fraction < 1 - EPSILON
+            return was_disrupted and extrapolated_gain > rise.gain
         # A missed percentage is explained if at least as large a part of the window was disrupted.
         if finding.unit == "%":
-            return 100 * (1 - free_fraction) >= (finding.distance or 0.0) > 0
+            disrupted_percent, missed_percent = 100 * (1 - free_fraction), finding.distance or 0.0
+            return 0 < missed_percent <= disrupted_percent
         # A missing event, such as a log line, is explained if enough of the window was disrupted.
         return 1 - free_fraction >= WITNESS_SHARE
 
@@ -479,7 +485,8 @@ class StallReview:
             max(0.0, min(disrupted_to, window.end) - max(disrupted_from, start))
             for disrupted_from, disrupted_to in disrupted_spans
         )
-        return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
+        undisrupted_s = window.end - start - disrupted_s
+        return disrupted_s > 0 and undisrupted_s < needed_s - frame.sample_s
 
 
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
@@ -495,9 +502,8 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
     try:
         for track in window.member_tracks:
             selected_times = {sample.t for sample in select(window, track)}
-            remaining_failures |= {
-                sample.t for sample in track.sample_results if sample.answer is Answer.VIOLATED
-            } - selected_times
+            failure_times = {sample.t for sample in track.sample_results if sample.answer is Answer.VIOLATED}
+            remaining_failures |= failure_times - selected_times
             track.sample_results = [
                 SampleResult(sample.t, gap) if sample.t in selected_times else sample
                 for sample in track.sample_results

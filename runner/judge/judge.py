@@ -94,12 +94,10 @@ def judge(
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, event_count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    recovery_limits_s = (
-        within_and_hold(expectation, units)[0]
-        for expectation in scenario.expect
-        if expectation.phase == "after"
+    recovery_windows = (
+        within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
     )
-    index.loads.recovery_s = max(recovery_limits_s, default=0.0)
+    index.loads.recovery_s = max((within_s for within_s, _ in recovery_windows), default=0.0)
     proofs = prove(index)
     if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(

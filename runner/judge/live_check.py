@@ -50,9 +50,11 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
     # An unknown result stays provisional for longer, because late evidence may still decide it.
-    is_final = remaining_s <= (-allowance_s if result.verdict == "unknown" else 0)
+    extra_wait_s = allowance_s if result.verdict == "unknown" else 0.0
+    is_final = remaining_s <= -extra_wait_s
     # A recovery counts only once the samples cover a whole hold after the call.
-    has_watched_hold = max(index.samples[-1:], default=called_at) >= called_at + frame.hold_s
+    last_sample_at = index.samples[-1] if index.samples else called_at
+    has_watched_hold = last_sample_at >= called_at + frame.hold_s
     has_recovered = has_watched_hold and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)
 

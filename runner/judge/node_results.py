@@ -43,5 +43,5 @@ class NodeResults:
         self._ends.append(t)
 
     def periods(self) -> list[tuple[float, float, Answer]]:
-        """Return the first and last sample of each period with one result."""
+        """Return (start time, time of the last sample, result) for each period with an unchanged result."""
         return [(start, end, answer) for (start, answer), end in zip(self._spans, self._ends, strict=True)]

@@ -111,14 +111,13 @@ class _Comparison:
         for interval in self._intervals:
             if interval["lost"] and (interval["outcome"] == "dropped" or interval["duration_s"] > shortest_s):
                 losses[interval["node"]].append(interval)
+        longest_first = sorted(long_intervals, key=lambda interval: -interval["duration_s"])
         return {
             "compared": len(self._compared_at),
             "not_compared": [node for node in members if node not in self._compared_at],
             "resolution_s": max(poll_s, self._longest_step_s),
             "without_traffic_count": len(long_intervals),
-            "without_traffic": sorted(long_intervals, key=lambda interval: -interval["duration_s"])[
-                :MAX_LISTED
-            ],
+            "without_traffic": longest_first[:MAX_LISTED],
             "detection": {node: _detection(losses[node]) for node in members if node in losses},
         }
 
@@ -130,8 +129,9 @@ def _is_cut(now: Snapshot, a: str, b: str) -> bool:
     blocks, cut_blocks = now.reach
     if not cut_blocks:
         return False
-    i, j = (next((k for k, block in enumerate(blocks) if node in block), -1) for node in (a, b))
-    return (i, j) in cut_blocks or (j, i) in cut_blocks
+    # Look up each node's block index. A node in no block gets -1, which matches no cut.
+    block_a, block_b = (next((i for i, block in enumerate(blocks) if node in block), -1) for node in (a, b))
+    return (block_a, block_b) in cut_blocks or (block_b, block_a) in cut_blocks
 
 
 def _detection(losses: list[StalePeer]) -> LossDetection:

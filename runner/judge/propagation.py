@@ -126,7 +126,9 @@ def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
 
     def reach_s(percent: int) -> float | None:
         """Return the median time for a message to reach ``percent`` of its receivers; None if infinite."""
-        median_s = median_high(delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
+        # Take each message's nearest-rank percentile of delays.
+        reach_times_s = (delays[ceil(len(delays) * percent / 100) - 1] for delays in messages)
+        median_s = median_high(reach_times_s)
         return None if median_s == inf else median_s
 
     expected_count = sum(map(len, messages))

@@ -52,10 +52,9 @@ def resolve(window: Window) -> Resolution:
         caveats.append(text)
     if resolution.answer is Answer.HELD:
         caveats += _start_up_caveats(window)
+    member_coverage = [item for part in member_results for item in part.coverage]
     return resolution._replace(
-        coverage=tuple(
-            dict.fromkeys([*(item for part in member_results for item in part.coverage), *sample_coverage])
-        ),
+        coverage=tuple(dict.fromkeys([*member_coverage, *sample_coverage])),
         caveats=tuple(dict.fromkeys(caveats)),
         causes=causes_of(window, member_results) if resolution.answer is Answer.VIOLATED else (),
     )

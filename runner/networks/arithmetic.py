@@ -31,6 +31,7 @@ def parse(text: str) -> ast.expr | None:
         tree = ast.parse(text, mode="eval").body
     except SyntaxError:
         return None
+    # The AST omits outer parentheses, so they show only in the expression's start column.
     is_parenthesized = tree.col_offset > 0
     return tree if isinstance(tree, ast.BinOp) and not is_parenthesized and _is_supported(tree) else None
 
@@ -59,7 +60,7 @@ def evaluate(tree: ast.expr, values: Mapping[str, str]) -> int:
         if not re.fullmatch(r"-?\d{1,80}", values[tree.id]):
             raise ValueError(f"'${tree.id}' is '{values[tree.id][:40]}', which is not an integer")
         return int(values[tree.id])
-    if not isinstance(tree, ast.BinOp):
+    if not isinstance(tree, ast.BinOp):  # an integer literal, possibly negative
         return int(ast.literal_eval(tree))
     try:
         return _OPERATORS[type(tree.op)](evaluate(tree.left, values), evaluate(tree.right, values))

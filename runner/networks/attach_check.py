@@ -57,6 +57,5 @@ def _describe_capabilities(capabilities: Mapping[str, Any]) -> str:
     """List an agent's available capabilities, and its unavailable ones if there are any."""
     available = sorted(name for name, value in capabilities.items() if value is True)
     missing = sorted(name for name, value in capabilities.items() if value is False)
-    return f"available: {', '.join(available) or 'none'}" + (
-        f"; unavailable: {', '.join(missing)}" if missing else ""
-    )
+    unavailable_text = f"; unavailable: {', '.join(missing)}" if missing else ""
+    return f"available: {', '.join(available) or 'none'}{unavailable_text}"

@@ -49,8 +49,10 @@ class EmptySlots:
 
     def next_height(self) -> int | None:
         """Return the next height to query in order to confirm that a slot is empty, if any."""
-        # The first height to try of the first remaining control.
-        return self._controls[0][1][0] if self._controls else None
+        if not self._controls:
+            return None
+        _, candidate_heights = self._controls[0]
+        return candidate_heights[0]
 
     def add_result(self, height: int, result: Lookup) -> int | None:
         """Take the result of a query; return the height that it proves empty, if any.

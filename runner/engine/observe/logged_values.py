@@ -59,14 +59,14 @@ class LoggedValues:
         lines, self._lines = self._lines, []
         skipped, self._skipped = sorted(self._skipped), set()
         # A fact whose last reported line differed from the sample is reported again, even if they now agree.
-        if not any(
+        has_value_to_report = any(
             name in self._differs_from_sample or sampled.get(name) != value
             for line in lines
             for name, value in line.items()
-        ):
+        )
+        if not has_value_to_report:
             return [], skipped
         last_values = {name: value for line in lines for name, value in line.items()}
-        self._differs_from_sample = (self._differs_from_sample - last_values.keys()) | {
-            name for name, value in last_values.items() if sampled.get(name) != value
-        }
+        now_differing = {name for name, value in last_values.items() if sampled.get(name) != value}
+        self._differs_from_sample = (self._differs_from_sample - last_values.keys()) | now_differing
         return lines, skipped

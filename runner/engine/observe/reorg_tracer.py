@@ -42,29 +42,30 @@ class ReorgTracer:
 
     def saw_tip(self, tip: Point, t: float) -> None:
         """Record the node's current chain tip, before the other blocks of the sample at ``t``."""
-        # A tip is (height, hash).
         self._now = t
         if tip == self._tip:
             return
+        tip_height, tip_hash = tip
+        previous_height = None if self._tip is None else self._tip[0]
         # Queue the former tip for a re-read. If the queue is full, drop an entry from its middle.
-        if self._tip is not None and self._tip[0] != tip[0]:
-            self._former_tips.setdefault(self._tip[0], t)
+        if previous_height is not None and previous_height != tip_height:
+            self._former_tips.setdefault(previous_height, t)
             while len(self._former_tips) > BACKLOG:
                 del self._former_tips[list(self._former_tips)[BACKLOG // 2]]
-        replaced_seen_at = self._store(*tip)
+        replaced_seen_at = self._store(tip_height, tip_hash)
         # A falling tip is a reorg. The known blocks above it are re-read once the node reaches them again.
-        if self._tip is not None and tip[0] < self._tip[0]:
-            replaced_seen_at = self._first_seen.get(self._tip[0], t)
+        if previous_height is not None and tip_height < previous_height:
+            replaced_seen_at = self._first_seen.get(previous_height, t)
             self._heights_above_tip = sorted(
-                height for height, digest in self._blocks.items() if height > tip[0] and digest != EMPTY
+                height for height, digest in self._blocks.items() if height > tip_height and digest != EMPTY
             )
         # Of the blocks above a fallen tip that the node has reached again, queue the highest for a re-read.
-        if reached_count := bisect_right(self._heights_above_tip, tip[0]):
+        if reached_count := bisect_right(self._heights_above_tip, tip_height):
             self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
             del self._heights_above_tip[:reached_count]
         # A block was replaced or abandoned: search below the tip for the fork.
         if replaced_seen_at is not None:
-            self._search_below(tip[0], t, replaced_seen_at)
+            self._search_below(tip_height, t, replaced_seen_at)
         self._tip = tip
         if len(self._blocks) > BLOCKS_KEPT:
             oldest = next(iter(self._blocks))
@@ -111,8 +112,11 @@ class ReorgTracer:
         if self._suspects:
             # Skip further down after each replaced block, but at most to the middle of the suspects.
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
-        elif (height := next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)) < 0:
-            return None
+        else:
+            # Take the oldest former tip that the node's chain reaches.
+            height = next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)
+            if height < 0:
+                return None
         # Count consecutive queries of the same height.
         previous_height, previous_attempts = self._attempts
         attempts = previous_attempts + 1 if previous_height == height else 1

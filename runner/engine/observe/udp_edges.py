@@ -118,6 +118,7 @@ class UdpEdges:
         """
         if self._declared or self._is_tcp_network:
             return self._is_tcp_network
+        # An edge begins with the names of its two nodes.
         connected = any(self._helpers.isdisjoint(edge[:2]) for edge in tcp_edges)
         self._tcp_since = min(self._tcp_since, t) if connected else inf
         self._is_tcp_network = t - self._tcp_since >= TCP_NETWORK_S

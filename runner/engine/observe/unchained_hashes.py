@@ -51,16 +51,17 @@ class UnchainedHashes:
             return []
         self._previous = points
         differences = []
-        lowest_block, highest_block = points[0], points[-1]  # each is [height, hash]
-        block_list = _BlockList(highest_block[0], {point[0]: canonical(str(point[1])) for point in points})
-        span = block_list.top - lowest_block[0] + 1
+        # Each point is [height, hash].
+        lowest_height, highest_height = points[0][0], points[-1][0]
+        block_list = _BlockList(highest_height, {point[0]: canonical(str(point[1])) for point in points})
+        span = highest_height - lowest_height + 1
         for height, digest in block_list.hashes.items():
             at_height = self._heights.get(height) or self._heights.setdefault(height, _Height())
             # For each hash at this height, keep the list that reaches highest.
             if at_height.lists.get(digest, block_list).top <= block_list.top:
                 at_height.lists[digest] = block_list
             if len(at_height.lists) > 1 and span > at_height.span:
-                rivals = (other for rival, other in at_height.lists.items() if rival != digest)
+                rivals = (other for other_digest, other in at_height.lists.items() if other_digest != digest)
                 if any(block_list.shares_block_above(other, height) for other in rivals):
                     at_height.span = span
                     differences.append([height, span])

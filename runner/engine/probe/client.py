@@ -19,7 +19,7 @@ class ProbeClient:
         self.live = live
 
     def pause(self, seconds: float) -> None:
-        """Let time pass, in which nodes can become ready."""
+        """Wait for ``seconds``, while processing events and polling the nodes' readiness."""
         until = self.live.clock.now() + seconds
         while self.live.clock.now() < until:
             self.live.process_events()

@@ -162,6 +162,7 @@ def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) ->
         is_ready = not _unready(client, nodes)
         if clock.now() >= deadline or (is_ready and all(exchange.ok for exchange in exchanges)):
             return exchanges
+        # A node has started if it responds at all, or listens on some port.
         has_started = all(
             exchange.ok or exchange.response is not None or listening.get(exchange.node)
             for exchange in exchanges

@@ -154,9 +154,9 @@ class WorkloadProbe:
         )
         # If blocks are read by hash, the first request is the one that looks up the hash of a height.
         first_request = {**request, "post": request["hash"]} if "hash" in request else request
-        first_request = at_height(
-            first_request, f"{self._first_height:x}" if HEX in str(first_request) else self._first_height
-        )
+        wants_hex_height = HEX in str(first_request)
+        height = f"{self._first_height:x}" if wants_hex_height else self._first_height
+        first_request = at_height(first_request, height)
         exchange = exchange_of(
             f"{self._load.name} find", first_request, self._client.fetch([first_request])[0]
         )
@@ -233,4 +233,5 @@ class WorkloadProbe:
             return REFUSED, "it has another value"
         if any(event.get("of") for event in self._events):
             return DONE
+        # A text as the node's result is the reason why the search failed.
         return (UNKNOWN, result) if isinstance(result, str) else (REFUSED, "the key is absent")

@@ -47,8 +47,10 @@ def with_blind_spots(
         return verdict
     try:
         with gc_disabled():
-            events, size = _read(journal, inf if requested else BUDGET / MIN_REPLAYS)
-            analysis = Analysis(scenario, events, inf if requested else BUDGET / size)
+            max_size = inf if requested else BUDGET / MIN_REPLAYS
+            events, size = _read(journal, max_size)
+            max_replays = inf if requested else BUDGET / size
+            analysis = Analysis(scenario, events, max_replays)
             entries = [entry for defect in DEFECTS for entry in analysis.examine(defect)]
     except OverBudgetError:
         return replace(verdict, blind_spot_analysis="skipped")
@@ -73,9 +75,9 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
         elif event["event"] == "sample":
             size += node_count
         elif event["event"] == "load":
-            size += (
-                sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values()) / REQUESTS_PER_UNIT
-            )
+            # ``ms`` lists the requests' latencies.
+            request_count = sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values())
+            size += request_count / REQUESTS_PER_UNIT
         # A read-back event adds half a unit for each request stream in which it found keys.
         elif event["event"] in ("found", "read"):
             size += len(event.get("of") or event.get("there") or ()) / 2
@@ -135,9 +137,8 @@ class Analysis:
         missed = [attempt for attempt in uncaught if attempt.outcome.result == "missed"]
         # The defect was either planted and missed, or nothing in the run observes it.
         if missed:
-            blind_spot = BlindSpot(
-                defect, ALWAYS, self._remedy(defect, max(missed, key=lambda attempt: attempt.onset.at))
-            )
+            latest_miss = max(missed, key=lambda attempt: attempt.onset.at)
+            blind_spot = BlindSpot(defect, ALWAYS, self._remedy(defect, latest_miss))
         else:
             remedy = remedies.for_unobserved(
                 defect,
@@ -146,14 +147,15 @@ class Analysis:
                 has_height=not attempts and self._has_height,
             )
             blind_spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
+        period_names = dict.fromkeys(
+            attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
+        )
         # Per period, the nodes at which the defect is not caught: None for no node, and empty for all.
         blind_nodes_by_period = {
             period_name: self._blind_nodes(
                 [attempt for attempt in attempts if attempt.onset.period.name == period_name]
             )
-            for period_name in dict.fromkeys(
-                attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
-            )
+            for period_name in period_names
         }
         distinct_results = set(blind_nodes_by_period.values())
         if len(distinct_results) <= 1:
@@ -195,12 +197,13 @@ class Analysis:
                 if (members := tuple(node for node in nodes if node not in exempt))
             )
             for nodes in islice(eligible_classes, 1) if defect == "halt" else eligible_classes:
+                representative = nodes[0]
                 possible_onsets = [
                     candidate
                     for candidate in onsets
-                    if not is_momentary or self._is_running(nodes[0], candidate)
+                    if not is_momentary or self._is_running(representative, candidate)
                 ]
-                for onset, outcome in search.run(nodes[0], possible_onsets).items():
+                for onset, outcome in search.run(representative, possible_onsets).items():
                     yield Attempt(nodes, load, onset, outcome)
 
     def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
@@ -212,9 +215,8 @@ class Analysis:
         layers = self._replays.layers
         if defect == "lost_write":
             readers = self._index.loads[load].readers if load else ()
-            return frozenset(partner for node in readers for partner in layers.partners(node)).difference(
-                readers
-            )
+            partners = frozenset(partner for node in readers for partner in layers.partners(node))
+            return partners.difference(readers)
         if defect in ("crash", "silence"):
             return frozenset()
         # The empty fact name stands for the observed connection graph.

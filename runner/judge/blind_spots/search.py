@@ -66,9 +66,8 @@ class Search:
                 remaining.pop(position)
         # Remember which windows caught the earliest onset, to save replays at the next node.
         if remaining:
-            self._reach[remaining[0]] = outcomes[remaining[0]].windows | self._reach.get(
-                remaining[0], frozenset()
-            )
+            earliest = remaining[0]
+            self._reach[earliest] = outcomes[earliest].windows | self._reach.get(earliest, frozenset())
         self._fill(node, remaining, outcomes)
         return outcomes
 
@@ -80,9 +79,9 @@ class Search:
         last_outcome = outcomes[onsets[-1]]
         inner_onsets = onsets[1:-1]
         # A window that catches both ends catches everything between. Misses at both ends need one more check.
-        if first_outcome.windows & last_outcome.windows or (
-            first_outcome.result == last_outcome.result == "missed" and self._misses(node, inner_onsets)
-        ):
+        one_window_catches_both = bool(first_outcome.windows & last_outcome.windows)
+        both_missed = first_outcome.result == last_outcome.result == "missed"
+        if one_window_catches_both or (both_missed and self._misses(node, inner_onsets)):
             outcomes.update(dict.fromkeys(inner_onsets, last_outcome))
             return
         middle_index = len(onsets) // 2

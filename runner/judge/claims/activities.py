@@ -49,9 +49,8 @@ def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> boo
 
 def describe_activity(event: ActivityEvent) -> str:
     """Describe how an activity ended."""
-    duration = (
-        "" if (began := event.get("from")) is None else f" after {float(event['t']) - float(began):.1f} s"
-    )
+    began = event.get("from")
+    duration = "" if began is None else f" after {float(event['t']) - float(began):.1f} s"
     detail = f": {event['why']}" if event.get("why") else ""
     status = str(event["status"])
     if status == "succeeded":

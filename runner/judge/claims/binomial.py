@@ -37,6 +37,7 @@ def _at_least(count: int, trials: int, p: float) -> float:
     """Return P(X >= count) for X ~ Binomial(trials, p), where 1 <= count <= trials and 0 < p < 1."""
     if count > trials * p:
         return _upper_tail(count, trials, p)
+    # At or below the mean the terms would increase, so sum the complement: too many failures.
     return 1 - _upper_tail(trials - count + 1, trials, 1 - p)
 
 

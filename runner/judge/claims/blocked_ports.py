@@ -203,6 +203,7 @@ def _unverified_port(
     for i, j, ports in state[PortCut.pairs]:
         if not (blocks[i] | blocks[j]) & occurrence.involved_nodes:
             continue
+        # The (port, side) combinations between these blocks that were probed, and those that were dropped.
         tested, blocked = (
             {
                 (probe.port, probe.side)
@@ -211,12 +212,10 @@ def _unverified_port(
             }
             for probes in (probed, blocked_probes)
         )
-        # A port is unverified if no probe on it was dropped, or if one of its probed sides had no dropped
-        # probe.
         for port in ports:
-            if not any(port == probed_port for probed_port, _ in blocked) or any(
-                probed_port == port for probed_port, _ in tested - blocked
-            ):
+            has_dropped_probe = any(probed_port == port for probed_port, _ in blocked)
+            has_unconfirmed_side = any(probed_port == port for probed_port, _ in tested - blocked)
+            if not has_dropped_probe or has_unconfirmed_side:
                 senders, receivers = (names(sorted(blocks[k]), 3) for k in (i, j))
                 return f"no probe confirmed that only port {port} is blocked from {senders} to {receivers}"
     return ""
@@ -285,9 +284,8 @@ class PortMeasurement(StreamMeasurement):
                     # The probes that were chosen for earlier models count towards ``count``.
                     already_chosen = [pair for pair in eligible if (*pair, port) in probes]
                     not_yet_chosen = [pair for pair in eligible if pair not in already_chosen]
-                    chosen = rng.sample(
-                        not_yet_chosen, min(max(0, count - len(already_chosen)), len(not_yet_chosen))
-                    )
+                    needed_count = max(0, count - len(already_chosen))
+                    chosen = rng.sample(not_yet_chosen, min(needed_count, len(not_yet_chosen)))
                     probes |= dict.fromkeys((a, b, port) for a, b in chosen)
         return list(probes)
 

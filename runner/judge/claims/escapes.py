@@ -32,10 +32,12 @@ def escaped(
     can_be_evaded = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
     for event in index.location_events:
-        until = float(event["t"])
-        since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
-        if event.get("node") in occurrence.involved_nodes and can_be_evaded and min(until, end) > since:
-            spans.append((str(event["node"]), since, min(until, end)))
+        found_at = float(event["t"])
+        escaped_since = found_at - float(event.get("leaked_s") or 0.0)
+        # Clip the escape to the fault's interval.
+        since, until = max(escaped_since, interval.start), min(found_at, end)
+        if event.get("node") in occurrence.involved_nodes and can_be_evaded and until > since:
+            spans.append((str(event["node"]), since, until))
     return spans
 
 

@@ -100,15 +100,14 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     if effective and coverage_gap:
         effective = None
     first_scan_at = scan_times[0] if scan_times else None
+    unverified_reason = coverage_gap or "the partition was too short to verify with heartbeats"
     return ClaimResult(
         effective,
         healed,
         max(stop_times, default=first_scan_at),
         healed_at,
         tuple(evidence),
-        why=""
-        if effective is not None
-        else coverage_gap or "the partition was too short to verify with heartbeats",
+        why=unverified_reason if effective is None else "",
         why_left=heal_problem,
     )
 
@@ -118,12 +117,14 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
 
     Return all pairs if the fault is not gradual, or if none of them is cut by then.
     """
-    change = index.model_timeline.near(interval.start) if interval.units is not None else None
-    return [
+    is_gradual = interval.units is not None
+    change = index.model_timeline.near(interval.start) if is_gradual else None
+    already_cut = [
         heartbeats
         for heartbeats in pairs
         if change and index.model_timeline.is_cut(change.done, *heartbeats.pair)
-    ] or pairs
+    ]
+    return already_cut or pairs
 
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
@@ -196,7 +197,8 @@ def _cut_links(
     cuts = index.model_timeline.state(t).get("cuts") or {}
     blocks = [frozenset(members) for members in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
-        if (blocks[i] | blocks[j]) & occurrence.involved_nodes and (i != j or len(blocks[i]) > 1):
+        has_node_pairs = i != j or len(blocks[i]) > 1  # a single node has no link to itself
+        if (blocks[i] | blocks[j]) & occurrence.involved_nodes and has_node_pairs:
             yield blocks[i], blocks[j]
 
 
@@ -230,7 +232,7 @@ def _scan_evidence(
             or len(index.model_timeline.between(t - margin_s, t + margin_s)) > 1
         ):
             continue
-        block = block_of(reach)
+        block_index = block_of(reach)
         _, cut_blocks = reach
         # Nodes that briefly escaped the partition are reported separately.
         not_escaped = [node for node in node_names if node not in escaped_at(index, t)]
@@ -246,7 +248,7 @@ def _scan_evidence(
         leaking = [
             (a, b)
             for a, b in cut_pairs
-            if a in block and b in block and (block[a], block[b]) not in cut_blocks
+            if a in block_index and b in block_index and (block_index[a], block_index[b]) not in cut_blocks
         ]
         if leaking:
             text = names([f"{a}→{b}" for a, b in leaking], 5)
@@ -267,6 +269,7 @@ def traffic_across(
         since, until = float(event["from"]), float(event["to"])
         if event.get("trial") != occurrence.name or since < start or until > end + TOLERANCE_S:
             continue
+        # ``moved`` lists the node pairs that transferred data, and ``idle`` counts the silent connections.
         leaking = [f"{a}–{b}" for a, b in event.get("moved", ())]
         saw_connections = saw_connections or bool(leaking or event.get("idle"))
         if leaking:

@@ -47,7 +47,10 @@ def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, s
 
 
 def as_commanded(index: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
-    """Date a verified fault and its heal by the kernel changes, the most precise times known."""
+    """Return ``measured`` with the times at which the agents finished applying and removing the fault.
+
+    These are the most precise times known. The time of an unverified effect or heal is None.
+    """
     injection, removal = index.model_timeline.near(interval.start), index.model_timeline.near(end)
     injected_at = injection.done if injection else interval.start
     removed_at = removal.done if removal else end

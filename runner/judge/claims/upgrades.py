@@ -51,6 +51,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     ]
     # A node that another fault keeps down is exempt, provided that some other node was upgraded.
     unreported = [node for node in nodes if node not in upgraded and not (upgraded and node in down)]
+    # A node that already ran the version at the interval's start needs no new processes.
     process_checks = {
         node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start
     }
@@ -102,10 +103,11 @@ def _unreported_processes(
     the change.
     """
     report_times = [float(event["t"]) for event in index.lifecycle_events if event.get("node") == node]
+    start, end = span
     samples = [
         candidate
         for candidate in index.sampled_processes.get(node, ())
-        if span[0] + TOLERANCE_S < candidate.t < span[1] - TOLERANCE_S and candidate.born
+        if start + TOLERANCE_S < candidate.t < end - TOLERANCE_S and candidate.born
     ]
     for previous, sample in pairwise(samples):
         if sample.born != previous.born and not any(
@@ -131,6 +133,7 @@ def _unreported_reason(nodes: list[str], versions: dict[str, str]) -> str:
 
 def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
+    # The 10 ms margins leave out the states just before and just after the interval.
     return all(
         change.status().get(node) == "down"
         for change in index.model_timeline.between(start + 0.01, end - 0.01)
@@ -160,6 +163,7 @@ def _wrong_starts(
 ) -> Iterator[Evidence]:
     """Yield evidence of starts with another version while ``version`` should be running."""
     since, end = span
+    # The extra millisecond skips the start at ``since`` itself.
     for event in _starts(index, node, since + 1e-3, end - TOLERANCE_S):
         if event.get("version") != version:
             t = float(event["t"])
@@ -231,6 +235,7 @@ def _verify_rollback(
             )
     unreported = [node for node, t in rollback_times.items() if t is None]
     for node, t in rollback_times.items():
+        # The time ``end`` marks a node that keeps its version, and so needs no new processes.
         if t is not None and t != end:
             agrees, finding = verify_new_processes(index, node, end, t)
             # A surviving pre-fault process means that the node never changed version.

@@ -35,6 +35,7 @@ class LayerGraphs:
             return self._all_layers.update(nodes, facts, t)
         # Peer lists that belong to a layer are resolved in each layer and then joined; the others among all
         # nodes.
+        # The name of a peer-list fact, or of its error, has the graph's name after the colon.
         list_facts = {
             list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))
         }
@@ -51,14 +52,18 @@ class LayerGraphs:
 
     def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
         """Return the union of the layers' graphs: the same object for as long as they are unchanged."""
-        cached = self._joined.get(name)
-        if cached is None or any(old is not new for old, new in zip(cached[0], parts, strict=True)):
-            lists: dict[str, frozenset[str]] = {}
-            for node, peers in (item for part in parts for item in part.lists.items()):
+        if name in self._joined:
+            cached_parts, cached_union = self._joined[name]
+            if all(old is new for old, new in zip(cached_parts, parts, strict=True)):
+                return cached_union
+        lists: dict[str, frozenset[str]] = {}
+        for part in parts:
+            for node, peers in part.lists.items():
                 lists[node] = lists.get(node, frozenset()) | peers
-            unknown = {
-                node: reason for part in parts for node, reason in part.unknown.items() if node not in lists
-            }
-            one_sided = {pair: since for part in parts for pair, since in part.one_sided.items()}
-            self._joined[name] = parts, ReportedGraph(lists, unknown, one_sided)
-        return self._joined[name][1]
+        unknown = {
+            node: reason for part in parts for node, reason in part.unknown.items() if node not in lists
+        }
+        one_sided = {pair: since for part in parts for pair, since in part.one_sided.items()}
+        union = ReportedGraph(lists, unknown, one_sided)
+        self._joined[name] = parts, union
+        return union

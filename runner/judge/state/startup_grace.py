@@ -79,10 +79,12 @@ class StartupGrace:
 
     def _needs_longer(self, node: str, t: float) -> bool:
         """Return whether a node may use its extended grace: it will become ready, or has just done so."""
-        since = self._unready_since.get(node)
-        if since is None:  # The first response can follow the check by a few samples.
+        unready_since = self._unready_since.get(node)
+        if unready_since is None:  # The first response can follow the check by a few samples.
             return t <= self._ready_at.get(node, -inf) + resolution_s(self._memory.sample_s)
-        return self._ready_times is None or any(at > since for at in self._ready_times.get(node, ()))
+        if self._ready_times is None:  # In a live run, the node may still become ready.
+            return True
+        return any(ready_at > unready_since for ready_at in self._ready_times.get(node, ()))
 
     def state(self, node: str, t: float) -> Grace:
         """Return whether a running node that is not ready yet is still within its start-up grace.

@@ -32,6 +32,7 @@ def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
     controls.finds_written |= bool(event.get("finds_written"))
     controls.failure = str(event.get("why") or controls.failure)
     if (rejects := event.get("rejects_unsent")) is not None:
+        # One failed test at a node outweighs any that passed.
         controls.rejects_unsent[node] = bool(rejects) and controls.rejects_unsent.get(node, True)
 
 
@@ -59,7 +60,7 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
 
 
 def _note_mismatch(load: WorkloadHistory, lookup: str, event: ReadEvent | FoundEvent) -> None:
-    """Keep the first other value that a lookup returned at each node, as one bounded line."""
+    """Record the first wrong value that a lookup returned at each node, as one truncated line of text."""
     if mismatch := event.get("mismatch"):
         key, text = load.key(mismatch["stream"], mismatch["number"]), " ".join(str(mismatch["text"]).split())
         load.controls[lookup].mismatches.setdefault(
@@ -76,11 +77,8 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
     group_size = max(1, int(_STALE_BUCKET_S / stream.every))
     for number in range(first, last + 1, group_size):
         is_acknowledged = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
-        yield (
-            min(stream.acknowledged_at(number), t) if is_acknowledged else t,
-            number,
-            min(group_size, last + 1 - number),
-        )
+        sent_at = min(stream.acknowledged_at(number), t) if is_acknowledged else t
+        yield sent_at, number, min(group_size, last + 1 - number)
 
 
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
@@ -127,9 +125,8 @@ def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEven
         if first in already_found and last in already_found:  # another host reads the same blocks
             continue
         if read_back.heights:
-            load.inclusion_delays[read_back.heights[-1] - read_back.height(stream.due(last))] += (
-                last - first + 1
-            )
+            blocks_waited = read_back.heights[-1] - read_back.height(stream.due(last))
+            load.inclusion_delays[blocks_waited] += last - first + 1
         if not load.has_final_audit:
             _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
         else:
@@ -174,6 +171,7 @@ def _note_inclusion(
         columns.setdefault(stream.number, array("I"))
         for columns in (load.block_seen_ms, load.block_absent_ms)
     )
+    # Pad the columns with zeros, of four bytes each, up to the last of these writes.
     for column in (latest_column, earliest_column):
         column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
     latest_ms, earliest_ms = (max(1, round((t - load.started_at) * 1000)) for t in (latest, earliest))
@@ -185,7 +183,8 @@ def _note_inclusion(
         )
     elif not all(latest_column[writes]) or max(latest_column[writes]) > latest_ms:
         for number in numbers:
-            if not 0 < latest_column[number] <= latest_ms:
+            was_seen_earlier = 0 < latest_column[number] <= latest_ms
+            if not was_seen_earlier:
                 latest_column[number], earliest_column[number] = latest_ms, earliest_ms
 
 

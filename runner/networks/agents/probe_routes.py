@@ -111,9 +111,9 @@ def _choose_targets(arrived: Collection[Target]) -> list[Target]:
 
     ``arrived`` lists the targets that probes have reached. Default UDP probes (``_DATAGRAM``) are ignored.
     """
-    # A target is (protocol, address, port). TCP's protocol number is lower than UDP's.
-    protocol = min((target[0] for target in arrived if target[0] != _DATAGRAM), default=None)
-    usable = sorted(target for target in arrived if target[0] == protocol)
-    one_per_port = {target[2]: target for target in usable}
-    one_per_address = {target[1]: target for target in usable}
+    # TCP's protocol number is lower than UDP's.
+    preferred = min((protocol for protocol, _, _ in arrived if protocol != _DATAGRAM), default=None)
+    usable = sorted((protocol, address, port) for protocol, address, port in arrived if protocol == preferred)
+    one_per_port = {port: (protocol, address, port) for protocol, address, port in usable}
+    one_per_address = {address: (protocol, address, port) for protocol, address, port in usable}
     return list(dict.fromkeys([*one_per_port.values(), *one_per_address.values()]))

@@ -286,7 +286,8 @@ class ComposeBackend(Backend):
 
         It holds ``.env``, from which Compose takes secrets when it starts a container.
         """
-        return (self.folder / self.expand((self.deploy.compose or ["."])[0])).parent
+        first_file = self.deploy.compose[0] if self.deploy.compose else "."
+        return (self.folder / self.expand(first_file)).parent
 
     def _config(self, *options: str) -> Model:
         """Return the merged and interpolated Compose files, from ``docker compose config``. Raises Missing.

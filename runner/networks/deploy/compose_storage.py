@@ -91,11 +91,14 @@ class ComposeStorage:
         outermost = [path for path in sources if not any(parent in sources for parent in path.parents)]
         for source in outermost:
             self._copies.copy(source, self._skipped)
-        for mount in (
+        # Redirect read-only mounts too if their source was copied, so that they see the trial's writes.
+        all_binds = (
             bind for service in services for bind in service.get("volumes", ()) if bind["type"] == "bind"
-        ):
+        )
+        for mount in all_binds:
             source = host_path(mount).resolve()
             if any(map(source.is_relative_to, outermost)):
+                # Compose reads ``$$`` as a literal dollar sign.
                 mount["source"] = str(self._copies.of(source)).replace("$", "$$")
             if source in outermost and not mount.get("bind", {}).get("selinux"):
                 # An engine that cannot see the copy must fail, instead of mounting an empty folder.

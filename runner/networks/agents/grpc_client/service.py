@@ -56,7 +56,7 @@ class Service:
 
     def _reflect(self, **field: Any) -> list[bytes]:
         """Return the file descriptors for a reflection request, from the cache or else from the node."""
-        (key,) = field.items()
+        (key,) = field.items()  # the request's only field, as (name, value)
         if key not in self.files:
             if self.fetch is None:
                 raise TypeMissing

@@ -96,8 +96,9 @@ class Chart:
         """
         checked: Sequence[Json] = []
         options = ["--skip-crds", f"--timeout={self._within_s:.3f}s"]
-        # Helm's timeout applies to each hook separately.
-        timeout_periods = 2 + sum(len(objects.hooks_of(manifest)) for manifest in rendered)
+        # Helm's timeout applies to each hook separately. Allow two more periods for the rest of the install.
+        hook_count = sum(len(objects.hooks_of(manifest)) for manifest in rendered)
+        timeout_periods = hook_count + 2
 
         def post_render(text: str) -> str:
             nonlocal checked
