@@ -21,6 +21,7 @@ from faults.fields import (
     problem,
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.request_baseline import measure_baseline, with_node_mix
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
@@ -34,8 +35,6 @@ BUSY = 0.8
 """Above this CPU pressure, slow responses are not blamed on the network."""
 MAX_BASELINE_S = 60.0
 """The longest baseline before the first fault."""
-BASELINE_LATE_S = 0.05
-"""The baseline leaves out the intervals in which the load generator was later than this."""
 FASTEST = 0.01
 """The fraction of responses that did not wait for a CPU, even on a busy host."""
 CPU_WAIT_MS = 400.0
@@ -131,6 +130,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
+        recent_by_node = {node: tally([span]) for node, span in spans.items()}
+        baseline = with_node_mix(baseline, recent_by_node)
+        if baseline.requests.due and not baseline.requests.acknowledged:
+            text = "no request was due yet at a node that acknowledged requests before the first fault"
+            return Evidence(pending=Gap(text, sending_remedy(load)))
         late_s = load.late_s(recipients, start, now)
         evidence = self._compare_with_baseline(load, recent, baseline.requests, late_s, view)
         # A summary means a pass. It must not depend on a baseline that a busy host made worse.
@@ -146,7 +150,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
         if evidence.counterexample:
-            note = _failing_nodes_note({node: tally([span]) for node, span in spans.items()})
+            note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
@@ -170,7 +174,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             if load.ready is not None and fault_free_from <= view.zero:
                 fault_free_from = max(load.ready, fault_free_from - view.lately_s)
             start = max(load.started_at, fault_free_from, end - MAX_BASELINE_S)
-            load.baselines[key] = _measure_baseline(load, recipients, start, end)
+            load.baselines[key] = measure_baseline(load, recipients, start, end)
         measured = load.baselines[key].requests
         if measured.due >= MIN_REQUESTS and measured.acknowledged:
             return load.baselines[key]
@@ -187,7 +191,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         A failure is only a gap if unsent or unrecorded requests (``missed``) can explain it, or if the load
         generator's greatest delay (``late_s``) can.
         """
-        usual_rate = _success_rate(baseline)
+        usual_rate = baseline.success_rate
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
         median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
         is_slow = median_ms is not None and median_ms > limit_ms
@@ -220,7 +224,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
         A busy host can then explain the failure, because it causes time-outs but no error responses.
         """
-        required = self.share * _success_rate(before) * recent.due - _ROUNDING_TOLERANCE
+        required = self.share * before.success_rate * recent.due - _ROUNDING_TOLERANCE
         return recent.due - recent.rejected >= required
 
     def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
@@ -258,41 +262,13 @@ def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> 
 
 def _failing_nodes_note(by_node: Mapping[str, Tally]) -> str:
     """Name the nodes at which requests failed, unless that is none or all of them."""
-    failing = [node for node, requests in by_node.items() if _success_rate(requests) < 1]
+    failing = [node for node, requests in by_node.items() if requests.success_rate < 1]
     return f"; requests failed only at {names(failing)}" if 0 < len(failing) < len(by_node) else ""
 
 
 def _gap(text: str, remedy: str) -> Evidence:
     """Return evidence that consists of one coverage gap."""
     return Evidence(gaps=(Gap(text, remedy),))
-
-
-def _success_rate(before: Tally) -> float:
-    """Return the fraction of the sent requests that were acknowledged; 1 if none was sent."""
-    sent = before.due - before.missed
-    return before.acknowledged / sent if sent else 1.0
-
-
-def _measure_baseline(load: WorkloadHistory, recipients: list[str], start: float, end: float) -> Baseline:
-    """Return the outcomes of the requests between two times, for use as a baseline.
-
-    Periods in which the load generator was late or short of CPU are left out. If too few requests remain, all
-    are used, and the baseline is marked ``busy`` if that adds any.
-    """
-    median_ms = tally((load.streams[node], start, end) for node in recipients).quantile_ms(0.5) or 0.0
-    # Drop the last requests, which were still in flight when the first fault began, but keep enough others.
-    in_flight_from = end - 2 * median_ms / 1000
-    earliest_end = start + recent_s(load, len(recipients))
-    end = min(end, max(in_flight_from, earliest_end))
-    on_time = tally(
-        part for node in recipients for part in load.streams[node].on_time(start, end, BASELINE_LATE_S)
-    )
-    if on_time.due >= MIN_REQUESTS and on_time.acknowledged:
-        return Baseline(on_time)
-    all_requests = tally((load.streams[node], start, end) for node in recipients)
-    return Baseline(
-        all_requests, busy=all_requests.due > on_time.due, late_s=load.late_s(recipients, start, end)
-    )
 
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:

@@ -81,9 +81,17 @@ class Tally:
         """The number of acknowledged requests."""
         return self.codes.total() - self.refused - self.unknown
 
+    @property
+    def success_rate(self) -> float:
+        """The fraction of the sent requests that were acknowledged; 1 if none was sent."""
+        sent = self.codes.total()
+        return self.acknowledged / sent if sent else 1.0
+
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
-        rank, cumulative = share * self.acknowledged, 0
+        # The tolerance keeps a rounding error in weighted counts from breaking an exact tie.
+        rank = share * self.acknowledged * (1 - 1e-9)
+        cumulative = 0
         # Outcome codes from ``ACKNOWLEDGED`` up encode latencies, in ascending order.
         for code in sorted(self.codes):
             if code >= ACKNOWLEDGED:
@@ -118,6 +126,8 @@ class Baseline:
     busy: bool = False
     late_s: float = 0.0
     """The load generator's greatest lateness in that time."""
+    by_node: Mapping[str, Tally] = field(default_factory=dict)
+    """The same requests, by destination."""
 
 
 @dataclass

@@ -298,6 +298,37 @@ def test_serves_violation_names_the_failing_nodes_unless_all_fail(failing, named
     assert (verdict, [node for node in N if node in reason]) == ("violated", named)
 
 
+def primary_with_replicas(primary_at, rate):
+    """A workload to three nodes, of which only ``primary_at(due)`` accepts writes."""
+
+    def answer(node, due):
+        return ("ok", 4.0) if node == primary_at(due) else ("refused", "read-only replica")
+
+    return Load(["n1", "n2", "n3"], until=38.0, rate=rate, answer=answer)
+
+
+@pytest.mark.parametrize("rate", [7.0, 10.0, 11.0, 13.0])
+@pytest.mark.parametrize(
+    ("primary_afterwards", "verdict"), [("n1", "held"), ("n3", "held"), (None, "violated")]
+)
+def test_serves_predicate_allows_read_only_replicas_while_some_node_is_primary(
+    primary_afterwards, verdict, rate
+):
+    load = primary_with_replicas(lambda due: "n1" if due < 16 else primary_afterwards, rate)
+    [found] = run(load, expect("during", {"serves": {"share": "100%"}}, of="split", within="4s")).values()
+    assert found.verdict == verdict, found.reason
+
+
+@pytest.mark.parametrize("rate", [7.0, 10.0, 11.0, 13.0])
+@pytest.mark.parametrize(("slowdown", "verdict"), [(1, "held"), (5, "violated")])
+def test_serves_predicate_compares_latency_with_the_same_mix_of_fast_and_slow_nodes(slowdown, verdict, rate):
+    def answer(node, due):
+        return "ok", (4.0 if node == "n1" else 80.0) * (slowdown if due > 15 else 1)
+
+    load = Load(["n1", "n2"], until=38.0, rate=rate, answer=answer)
+    assert always(load, "serves")[0] == verdict
+
+
 def test_serves_predicate_reports_a_missing_pre_fault_baseline():
     journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
     assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
