@@ -71,7 +71,10 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
     since = injection.done if injection else interval.start
     until = removal.at if removal else end + TOLERANCE_S
     for node in nodes:
-        for kind, limit in _limits(index, occurrence, node, interval.start, end).items():
+        limits = _limits(index, occurrence, node, interval.start, end)
+        if not limits:
+            unverified_reasons.append(f"{node}: the journal has no limit that lasted for the whole fault")
+        for kind, limit in limits.items():
             samples = _samples(index, node, since, until)
             if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
                 samples = [
@@ -119,7 +122,7 @@ def _limits(
     injection = timeline.near(start)
     injected_at = injection.at if injection else start + TOLERANCE_S
     states = timeline.states(injected_at, max(injected_at, end - TOLERANCE_S))
-    modeled = [state.get("limits", {}).get(node, {}) for state in states]
+    modeled = [_node_limits(state, node) for state in states]
     lasting = {
         kind: max(limits[kind] for limits in modeled)
         for kind in modeled[0]
@@ -276,7 +279,14 @@ def _unthrottled_samples(index: JournalIndex, node: str) -> list[UsageSample]:
 
 
 def _limit(index: JournalIndex, t: float, node: str, kind: str) -> Any:
-    return index.model_timeline.state(t).get("limits", {}).get(node, {}).get(kind)
+    """Return the model's limit of one kind on a node at the time ``t``, or None."""
+    return _node_limits(index.model_timeline.state(t), node).get(kind)
+
+
+def _node_limits(state: Mapping[str, Any], node: str) -> Mapping[str, Any]:
+    """Return a node's limits in one state of the model, by kind."""
+    limits: Mapping[str, Any] = state.get("limits", {}).get(node, {})
+    return limits
 
 
 _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]] = {
@@ -346,7 +356,7 @@ def _limit_periods(
     changed_at, start = (first_change.at, first_change.done) if first_change else (since, since)
     limit = _limit(index, changed_at, node, kind)
     for change in index.model_timeline.between(changed_at, float("inf")):
-        next_limit = change.state.get("limits", {}).get(node, {}).get(kind)
+        next_limit = _node_limits(change.state, node).get(kind)
         if next_limit != limit:
             yield start, change.at - TOLERANCE_S, limit
             start, limit = change.done, next_limit

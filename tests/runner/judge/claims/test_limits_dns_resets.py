@@ -104,6 +104,15 @@ def test_limit_sampled_only_in_the_first_half_of_the_fault_is_unverified():
     assert fault(starved((12.0, held), (19.5, held), memory=64 * MIB))[0].effective is True
 
 
+def test_limit_is_unverified_if_the_journal_has_none_for_one_of_its_targets():
+    journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1", "n2"])
+    journal.model(10.0, {"limits": {"n1": {"memory": MIB}}}).model(20.0, {})
+    for t, limit in ((17.0, MIB), (20.5, None)):
+        journal.add("usage_check", t, nodes={"n1": {"at": t, **memory(1, memory_limit=limit)}})
+    found, verdict = fault(journal)
+    assert (found.effective, verdict.exit_code) == (None, 3)
+
+
 def test_full_disk_is_verified_only_by_a_write_failing_with_enospc():
     full, free = disk(False, "No space left on device"), disk(True, bytes_s=10 * MIB)
     found, _ = fault(starved((17.0, full), (20.5, free), disk_full=True))
