@@ -82,11 +82,16 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
             _copy_owner(path, os.path.join(target, os.path.relpath(path, source)))
     except shutil.Error as problems:
         failures = problems.args[0]  # each is (source, destination, message)
-        raise OSError(errno.EIO, str(failures[0][-1])) from None
+        first_message = failures[0][-1]
+        raise OSError(errno.EIO, str(first_message)) from None
 
 
 def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
-    """Copy a file, or a directory as ``copy`` does. A missing source gives a directory. Raises OSError."""
+    """Copy a file or a directory to ``target``. Raises OSError.
+
+    A directory is copied with ``copy``, which leaves out the paths ``skip``. If ``source`` does not exist,
+    ``target`` is created as a directory.
+    """
     import shutil
 
     os.makedirs(os.path.dirname(target), exist_ok=True)

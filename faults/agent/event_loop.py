@@ -145,15 +145,17 @@ class Loop:
         if 0 < wait_s <= _FINAL_S and wait_s < max_s:
             time.sleep(wait_s)
             return 0.0
-        # Round down. The next iteration sleeps for the remainder.
-        return max(0.0, int((wait_s - _FINAL_S / 2) * 1000) / 1000)
+        # Wake up slightly early, after whole milliseconds. The next iteration sleeps for the remainder.
+        early_wait_ms = int((wait_s - _FINAL_S / 2) * 1000)
+        return max(0.0, early_wait_ms / 1000)
 
     def _may_overrun(self) -> bool:
         """Return whether the next timer may fire late: it is approximate, and no exact one is due with it."""
-        # Entry i of the heap has the children 2i+1 and 2i+2.
         until = self._timers[0].due_at + 2 * _FINAL_S  # a late wake-up could delay the timers due by then
+        # Walk the heap from its root, appending to the list during the loop. Entry i has the children 2i+1
+        # and 2i+2, which are never due earlier, so the walk ends at entries that are due after ``until``.
         positions = [0]
-        for position in positions:  # the heap's entries up to ``until`` form a tree at its root
+        for position in positions:
             if position < len(self._timers) and self._timers[position].due_at <= until:
                 if self._timers[position].timer.is_exact:
                     return False

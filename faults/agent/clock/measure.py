@@ -108,11 +108,11 @@ def _serve_mirror(requests: socket.socket) -> None:
     functions = vdso.parse(own_image).functions
     gettime_function, timeofday_function = current_architecture().functions[:2]
     syscall = ctypes.CDLL(None).syscall
-    vdso_clock_gettime = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(
-        base + functions[gettime_function.name][0]
-    )
+    gettime_offset, _ = functions[gettime_function.name]
+    vdso_clock_gettime = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(base + gettime_offset)
+    timeofday_offset, _ = functions[timeofday_function.name]
     vdso_gettimeofday = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(
-        base + functions[timeofday_function.name][0]
+        base + timeofday_offset
     )
     memory_fd = os.open("/proc/self/mem", os.O_RDWR)
     before, skewed, after = _Timespec(), _Timespec(), _Timespec()
@@ -136,9 +136,8 @@ def _serve_mirror(requests: socket.socket) -> None:
         for _ in range(3):  # repeat, because a strobe may flip between the two calls
             vdso_clock_gettime(0, ctypes.addressof(before))
             vdso_gettimeofday(skewed_address, None)
-            disagreement_ns = min(
-                disagreement_ns, int(skewed.s) * SECOND + int(skewed.ns) * 1000 - before.total(), key=abs
-            )
+            timeofday_ns = int(skewed.s) * SECOND + int(skewed.ns) * 1000
+            disagreement_ns = min(disagreement_ns, timeofday_ns - before.total(), key=abs)
         os.pwrite(memory_fd, own_image, base)
         requests.send(_RESPONSE.pack(real_time_ns, offset_ns, best_window_ns, disagreement_ns))
 
@@ -186,5 +185,6 @@ def _contains_vdso_symbol(path: str) -> bool:
         if not status.st_size:  # an empty file cannot be mapped
             return False
         with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            _has_symbol_by_file[key] = data.find(current_architecture().functions[0].name.encode()) >= 0
+            clock_gettime_symbol = current_architecture().functions[0].name.encode()
+            _has_symbol_by_file[key] = data.find(clock_gettime_symbol) >= 0
     return _has_symbol_by_file[key]

@@ -138,14 +138,17 @@ def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPos
     ``extent`` is the address range of the injected code, and ``place`` the thread's position.
     """
 
-    def is_in(position: ThreadPosition) -> bool:
-        if extent[0] <= position.ip < extent[1]:
+    def needs_blob(position: ThreadPosition) -> bool:
+        """Return whether a position is in the injected code, or in a vDSO function that may return to it."""
+        blob_start, blob_end = extent
+        if blob_start <= position.ip < blob_end:
             return True
-        if not target.base <= position.ip < target.base + size:
+        is_in_vdso = target.base <= position.ip < target.base + size
+        if not is_in_vdso:
             return False
         return current_architecture().returns(position, target.peek(position.sp, _VDSO_STACK_BYTES), extent)
 
-    return is_in(place) or any(is_in(frame) for frame in signal_frames(target, place.sp))
+    return needs_blob(place) or any(needs_blob(frame) for frame in signal_frames(target, place.sp))
 
 
 class StoppedThreads:
@@ -258,7 +261,7 @@ class StoppedThreads:
 
     def _never_stops(self, tid: int) -> bool:
         """Return whether the thread is dead or an io_uring worker. Neither runs user code."""
-        dead = status_field(tid, "State")[:1] in ("", "Z", "X")
+        dead = status_field(tid, "State")[:1] in ("", "Z", "X")  # gone, a zombie, or dead
         return dead or status_field(tid, "Name").startswith("iou-")
 
     def step_out(self, tid: int, inside: Callable[[ThreadPosition], bool]) -> bool:

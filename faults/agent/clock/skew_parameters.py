@@ -75,7 +75,7 @@ class Line:
         half_period_ns = self.strobe_half_ns
         return BLOCK.pack(
             varies_over_time,
-            0,
+            0,  # padding
             seconds,
             nanoseconds,
             self.ref_ns,

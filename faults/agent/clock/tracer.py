@@ -130,7 +130,7 @@ class TracerService:
         return self._measure_with_retry(node_pids, traced_node.skew if traced_node else None)
 
     def close(self) -> dict[str, Any]:
-        """Restore the clocks of all nodes."""
+        """Restore the clocks of all nodes, and return one reply with all their pids and problems."""
         problems, pids = [], []
         for node_state in self._nodes.values():
             result = self._release(node_state)
@@ -221,6 +221,7 @@ class TracerService:
         """Measure the traced processes (or just the pid ``only``) and build the reply, with any problems."""
         pids = [traced_pid for traced_pid in traced_node.processes if only in (None, traced_pid)]
         rows = self._measure_with_retry(pids, skew)
+        measured_rows = [row for row in rows if row["offset_ns"] is not None]
         for row in rows:
             # The skew cannot affect this process, and ``why`` gives the reason.
             if not row["covered"]:
@@ -230,16 +231,8 @@ class TracerService:
                 problems.setdefault(pid, message)
         return {
             "pids": pids,
-            "offset_ns": [
-                [measured["pid"], measured["offset_ns"]]
-                for measured in rows
-                if measured["offset_ns"] is not None
-            ],
-            "expected_ns": [
-                [measured["pid"], measured["expected_ns"]]
-                for measured in rows
-                if measured["offset_ns"] is not None
-            ],
+            "offset_ns": [[row["pid"], row["offset_ns"]] for row in measured_rows],
+            "expected_ns": [[row["pid"], row["expected_ns"]] for row in measured_rows],
             "problems": [_process_message(pid, message) for pid, message in problems.items()],
             "restored": False,
         }
@@ -294,7 +287,10 @@ class TracerService:
         return row
 
     def _release(self, node_state: ClockedNode) -> dict[str, Any]:
-        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs."""
+        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs.
+
+        Returns the reply for the client, in which ``restored`` is true if there were no problems.
+        """
         handled_pids, problems = self._restore_all(node_state)
         if node_state.traced_node and node_state.tracer:
             node_state.tracer.call(node_state.traced_node.close)

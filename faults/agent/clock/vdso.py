@@ -80,7 +80,8 @@ def _parse_function_symbols(image: bytes) -> Vdso:
         # Keep defined symbols whose type (the low four bits) is NOTYPE, FUNC or GNU_IFUNC.
         if section and info & 15 in (0, 2, 10) and name_offset < tags[_DT_STRSZ]:
             name_start = string_table + name_offset
-            functions[image[name_start : image.index(b"\0", name_start)].decode()] = (value - load_bias, size)
+            name = image[name_start : image.index(b"\0", name_start)].decode()
+            functions[name] = (value - load_bias, size)
     return Vdso(functions, loaded_end)
 
 
@@ -115,7 +116,8 @@ def address_in(auxv: bytes) -> int:
         if tag == AT_NULL:
             return 0
     # The tag was not found among 64-bit entries, so try the 32-bit layout.
-    if any(tag == AT_SYSINFO_EHDR for tag, _ in struct.iter_unpack("<II", auxv[: len(auxv) - len(auxv) % 8])):
+    entries_32_bit = struct.iter_unpack("<II", auxv[: len(auxv) - len(auxv) % 8])
+    if any(tag == AT_SYSINFO_EHDR for tag, _ in entries_32_bit):
         raise Refusal("it is a 32-bit program; clock skew supports only 64-bit programs")
     return 0
 

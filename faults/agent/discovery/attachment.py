@@ -95,7 +95,8 @@ class AttachedNodes:
         except OSError:
             return None  # it has ended meanwhile
         place.host_namespace_polls = place.host_namespace_polls + 1 if in_host_namespace else 0
-        return None if 0 < place.host_namespace_polls < _SCANS_TO_CONFIRM else processes
+        is_move_unconfirmed = 0 < place.host_namespace_polls < _SCANS_TO_CONFIRM
+        return None if is_move_unconfirmed else processes
 
     def renew(self, node: Node) -> None:
         """Update the log path after the node's container was recreated under the same name."""
@@ -115,8 +116,8 @@ class AttachedNodes:
     def _mark_shared(self, nodes: Iterable[Node]) -> bool:
         """Mark each node whose namespace the host or another node uses; return whether any mark changed.
 
-        Only discovered nodes are considered. One that has no namespace now is
-        marked as not shared, which does not count as a change.
+        Only discovered nodes are considered. A node that has no namespace now is marked as not shared, which
+        does not count as a change.
         """
         locations = [_location(node) for node in nodes if node.location.is_discovered]
         nodes_per_namespace: dict[int, int] = {}
@@ -272,7 +273,10 @@ def _placeholder_address(name: str) -> str:
     """Return an address for a node that has never run. It is a loopback address, so probes reach no host."""
     name_hash = zlib.crc32(name.encode())
     # The hash selects an address in 127.128.0.0/9, away from 127.0.0.1. The last byte is never 255.
-    return f"127.{128 | name_hash >> 16 & 127}.{name_hash >> 8 & 255}.{name_hash & 254}"
+    second_byte = 128 | ((name_hash >> 16) & 127)
+    third_byte = (name_hash >> 8) & 255
+    last_byte = name_hash & 254
+    return f"127.{second_byte}.{third_byte}.{last_byte}"
 
 
 def _validated_address(name: str, value: Any) -> str:

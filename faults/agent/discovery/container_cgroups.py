@@ -52,8 +52,9 @@ def cgroup_path(way: str, name: str) -> str | None:
 
 def _cgroup_name_pattern(method: str, name: str) -> re.Pattern[str]:
     """Return the pattern of the cgroup name that a runtime gives to a container or pod."""
-    if method == CONTAINER:
+    if method == CONTAINER:  # "ID", or with the systemd cgroup driver "docker-ID.scope"
         return re.compile(rf"(.*[-:])?{re.escape(name)}(\.scope)?")
+    # "podUID", or with the systemd cgroup driver "…-podUID.slice", where the UID has "_" instead of "-".
     return re.compile(rf"(.*-)?pod({re.escape(name)}|{re.escape(name.replace('-', '_'))})(\.slice)?")
 
 
@@ -91,4 +92,5 @@ def _is_runtime_init(member: Member) -> bool:
             arguments = file.read()
     except OSError:
         return True  # it has exited
-    return not arguments or arguments.split(b"\0")[1:] == [b"init", b""]  # empty during an exec
+    # The command line is empty during an exec. Otherwise, look for "PROGRAM\0init\0".
+    return not arguments or arguments.split(b"\0")[1:] == [b"init", b""]

@@ -71,7 +71,10 @@ def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
 
 
 def finish_start(node: Node, error: str | None) -> bool:
-    """End a start by the runner; return whether a fault interrupted it. Raises ValueError if none is due."""
+    """Record that the runner has finished starting the node, with ``error`` if the start failed.
+
+    Returns whether a fault interrupted the start. Raises ValueError if the runner was not asked to start it.
+    """
     on_finished, node.delegated = node.delegated, None
     if on_finished is None:
         raise ValueError(f"{node.name} is not being started")

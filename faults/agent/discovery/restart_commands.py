@@ -65,7 +65,8 @@ def run_restart_command(
         # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen. The
         # command has reset that counter to 0, and a restart that was still pending may raise it to 1.
         if node.restart_offset is not None:
-            node.restart_offset = int(state_before_start.status != "exited") - exit_count
+            pending_restarts = int(state_before_start.status != "exited")
+            node.restart_offset = pending_restarts - exit_count
         loop.after(_APPEAR_TIMEOUT_S, partial(finish, "none of its processes appeared"))
         if node.spec.state and crashed:
             _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), delay_s=_POLL_S)
@@ -103,7 +104,8 @@ def run_restart_command(
         state_before_start, exit_count = state, node.exit_count
         # The command resets the supervisor's restart counter, which may have shown a failed start.
         if node.restart_offset is not None and is_active:
-            has_failed = (state.restarts or 0) > node.restart_offset + exit_count
+            expected_restarts = node.restart_offset + exit_count
+            has_failed = (state.restarts or 0) > expected_restarts
             node.is_counter_lost = has_failed or state.status == "running"
         _enqueue(loop, node, start_command)
         return True

@@ -75,7 +75,8 @@ class NodeTracker:
         members = self._nodes.members([node])[node.name]
         node.known = {member.pid: member.started for member in members}
         self._checked_at[node.name] = now()
-        self._update_main(node, _main_process(node, members, _location(node).main or _oldest(members)))
+        main_candidate = _location(node).main or _oldest(members)
+        self._update_main(node, _main_process(node, members, main_candidate))
         self._nodes.audit.attached(node)
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
@@ -147,7 +148,8 @@ class NodeTracker:
         self.poll()
         cpu_s = time.thread_time() - cpu_time_before
         interval_s = _POLL_WHILE_DOWN_S if self._any_down() else _POLL_S
-        self._loop.after(min(max(interval_s, cpu_s / _MAX_CPU_FRACTION), _MAX_POLL_S), self._tick)
+        affordable_interval_s = cpu_s / _MAX_CPU_FRACTION
+        self._loop.after(min(max(interval_s, affordable_interval_s), _MAX_POLL_S), self._tick)
 
     def _any_down(self) -> bool:
         """Return whether a discovered node is down or being replaced; its supervisor may restart it."""
@@ -284,7 +286,11 @@ class NodeTracker:
                 node.restart_record.capture_identity(main)
 
     def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
-        """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
+        """Detect that a supervisor has restarted a killed node, and record its delay in ``supervisor_s``.
+
+        ``new_members`` are the node's externally started processes, and ``members`` all its processes. If the
+        agent has restarted the node too, the agent's instance is killed.
+        """
         # This concerns only nodes that the agent starts itself (``forked``).
         if not new_members or not node.forked:
             return

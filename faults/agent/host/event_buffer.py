@@ -32,13 +32,18 @@ class EventBuffer:
         self._events.append((seq, line))
         self._size += len(line)
         while self._size > self._capacity:
-            self._size -= len(self._events.popleft()[1])
+            _, dropped_line = self._events.popleft()
+            self._size -= len(dropped_line)
 
     def acknowledge(self, seq: int) -> None:
         """Discard all events up to and including ``seq``."""
         self._acknowledged_seq = max(self._acknowledged_seq, min(seq, self.last))
-        while self._events and self._events[0][0] <= seq:
-            self._size -= len(self._events.popleft()[1])
+        while self._events:
+            oldest_seq, oldest_line = self._events[0]
+            if oldest_seq > seq:
+                break
+            self._events.popleft()
+            self._size -= len(oldest_line)
 
     def after(self, seen: int) -> tuple[int, list[bytes]]:
         """Return how many events numbered above ``seen`` were dropped, and the lines of the buffered ones."""

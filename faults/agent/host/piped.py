@@ -65,7 +65,7 @@ class Finder:
             if f"{name}/__init__.py" in relative_paths:
                 yield prefix + name, True
             elif name.endswith(".py") and name != "__init__.py":
-                yield prefix + name[:-3], False
+                yield prefix + name[: -len(".py")], False
 
 
 def receive(length: int) -> None:

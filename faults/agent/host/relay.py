@@ -88,6 +88,7 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
     deadline = None  # set at EOF on stdin
 
     def must_stop() -> bool:
+        """Return whether the input cannot be resent on a new connection."""
         return replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
 
     poll = select.poll()

@@ -33,9 +33,10 @@ _CHUNK = 48_000
 
 
 def attr(kind: int, data: bytes = b"") -> bytes:
-    """Encode an attribute, padded to four bytes."""
-    size = len(data) + 4
-    return struct.pack("=HH", size, kind) + data + b"\0" * (-size % 4)
+    """Encode a netlink attribute, padded to a multiple of four bytes."""
+    size = len(data) + 4  # includes the 4-byte header, but not the padding
+    padding = b"\0" * (-size % 4)
+    return struct.pack("=HH", size, kind) + data + padding
 
 
 def nest(kind: int, *parts: bytes) -> bytes:
@@ -55,6 +56,7 @@ def text(value: str) -> bytes:
 
 def message(kind: int, flags: int, body: bytes, sequence: int = 0) -> bytes:
     """Encode a netlink message with its header."""
+    # The 16-byte struct nlmsghdr: total length, type, flags, sequence number, and port ID (0).
     return struct.pack("=IHHII", 16 + len(body), kind, flags, sequence, 0) + body
 
 
@@ -144,7 +146,8 @@ class Netlink:
                         raise problem
                     return replies
                 replies.append(data)
-                if flags & DUMP != DUMP:
+                is_dump = (flags & DUMP) == DUMP
+                if not is_dump:  # only a dump has several parts
                     return replies
 
 
@@ -215,20 +218,21 @@ def address(index: int, ip: bytes, prefix: int) -> bytes:
 
 
 def route(to: bytes | None, link: int, *, via: bytes | None = None) -> bytes:
-    """Add a main-table route to one IPv4 address, optionally ``via`` a gateway.
+    """Build a netlink request that adds a route through interface ``link``, optionally ``via`` a gateway.
 
-    If ``to`` is None, add the default route.
+    ``to`` is one packed IPv4 address, or None for the default route.
     """
+    prefix_length = 32 if to else 0
     scope = SCOPE_UNIVERSE if via else SCOPE_LINK
     # struct rtmsg for the main table (254), a static route (4) and the unicast type (1).
-    body = struct.pack("=BBBBBBBBI", socket.AF_INET, 32 if to else 0, 0, 0, 254, 4, scope, 1, 0)
+    body = struct.pack("=BBBBBBBBI", socket.AF_INET, prefix_length, 0, 0, 254, 4, scope, 1, 0)
     # RTA_DST (1), RTA_GATEWAY (5) and RTA_OIF (4).
     body += (attr(1, to) if to else b"") + (attr(5, via) if via else b"") + attr(4, u32(link))
     return message(RTM_NEWROUTE, NEW, body)
 
 
 def neighbour(link: int, ip: bytes, hardware: bytes) -> bytes:
-    """Add a permanent neighbour entry, which avoids ARP requests."""
+    """Build a netlink request that adds a permanent neighbour entry, which avoids ARP requests."""
     body = struct.pack("=BxxxiHBB", socket.AF_INET, link, _NUD_PERMANENT, 0, 0)
     # NDA_DST (1) is the IP address, and NDA_LLADDR (2) the MAC address.
     return message(RTM_NEWNEIGH, NEW, body + attr(1, ip) + attr(2, hardware))
@@ -247,7 +251,7 @@ def add_qdisc(link: int, kind: str, options: bytes, *, parent: int = TC_ROOT, ha
 
 
 def delete_qdisc(link: int, *, parent: int = TC_ROOT, handle: int = 0) -> bytes:
-    """Delete a qdisc and its descendants."""
+    """Build a request that deletes a qdisc of interface ``link``, with its descendants."""
     return message(RTM_DELQDISC, REQUEST | ACK, _traffic_header(link, handle, parent))
 
 
@@ -259,7 +263,7 @@ def traffic_class(link: int, number: int, parent: int, kind: str, options: bytes
 
 
 def delete_class(link: int, number: int) -> bytes:
-    """Delete a class and its leaf qdisc. The request fails while the class has child classes."""
+    """Build a request that deletes a class and its leaf qdisc. It fails while the class has child classes."""
     return message(RTM_DELTCLASS, REQUEST | ACK, _traffic_header(link, number, 0))
 
 

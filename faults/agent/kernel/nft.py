@@ -66,7 +66,10 @@ def _command(kind: int, flags: int, body: bytes, family: int = NFPROTO_IPV4) -> 
 
 
 def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "", owned: bool = False) -> bytes:
-    """Create a table unless it exists. ``note`` is its comment. An ``owned`` table ends with the socket."""
+    """Build the command that creates a table unless it exists. ``note`` is its comment.
+
+    The kernel deletes an ``owned`` table when the netlink socket that created it is closed.
+    """
     # The nft program's user data format: type (0 for a comment), length, NUL-terminated text.
     comment = note.encode() + b"\0"
     # Attribute 6 is NFTA_TABLE_USERDATA, and 2 is NFTA_TABLE_FLAGS.
@@ -76,17 +79,18 @@ def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "", owned: bool 
 
 
 def delete_table(name: str, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Delete a table and its contents. The command fails if the table does not exist."""
+    """Build the command that deletes a table and its contents. It fails if the table does not exist."""
     return _command(_DELTABLE, 0, attr(1, text(name)), family)
 
 
 def forward_chain(of: str, name: str, priority: int = 0) -> bytes:
-    """Create a base chain in the table ``of`` at the forward hook, with policy accept."""
+    """Build the command that adds a base chain at the forward hook to table ``of``, with policy accept."""
     return chain(of, name, HOOK_FORWARD, priority)
 
 
 def chain(of: str, name: str, hook: int, priority: int, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Create a base chain in the table ``of`` at a hook, with policy accept."""
+    """Build the command that adds a base chain at a hook to the table ``of``, with policy accept."""
+    # NFTA_HOOK_: HOOKNUM (1), PRIORITY (2).
     hook_attribute = nest(4, attr(1, _be32(hook)), attr(2, struct.pack(">i", priority)))
     # NFTA_CHAIN_: TABLE (1), NAME (3), HOOK (4), POLICY (5), TYPE (7).
     body = (
@@ -100,7 +104,8 @@ def chain(of: str, name: str, hook: int, priority: int, *, family: int = NFPROTO
 
 
 def plain_chain(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Create a regular chain in the table ``of``, as a target for ``goto``."""
+    """Build the command that adds a regular chain to the table ``of``, as a target for ``goto``."""
+    # NFTA_CHAIN_: TABLE (1), NAME (3).
     return _command(_NEWCHAIN, CREATE, attr(1, text(of)) + attr(3, text(name)), family)
 
 
@@ -114,16 +119,19 @@ def new_set(
     flags: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> bytes:
-    """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes).
+    """Build the command that creates a set in the table ``of``, or a map if ``data`` is given.
 
-    ``of`` is the table, and ``number`` is the ID by which rules of the same transaction refer to the set.
+    ``key`` and ``data`` are (type, length in bytes). ``number`` is the ID by which rules of the same
+    transaction refer to the set.
     """
-    # NFTA_SET_: TABLE (1), NAME (2), ID (10), FLAGS (3), KEY_TYPE (4), KEY_LEN (5), DATA_TYPE (6), DATA_LEN
-    # (7).
+    key_type, key_length = key
+    set_flags = flags | (SET_MAP if data else 0)
+    # NFTA_SET_: TABLE (1), NAME (2), ID (10), FLAGS (3), KEY_TYPE (4), KEY_LEN (5).
     body = attr(1, text(of)) + attr(2, text(name)) + attr(10, _be32(number))
-    body += attr(3, _be32(flags | (SET_MAP if data else 0))) + attr(4, _be32(key[0])) + attr(5, _be32(key[1]))
+    body += attr(3, _be32(set_flags)) + attr(4, _be32(key_type)) + attr(5, _be32(key_length))
     if data:
-        body += attr(6, _be32(data[0])) + attr(7, _be32(data[1]))
+        data_type, data_length = data
+        body += attr(6, _be32(data_type)) + attr(7, _be32(data_length))  # DATA_TYPE (6), DATA_LEN (7)
     return _command(_NEWSET, CREATE, body, family)
 
 
@@ -136,6 +144,7 @@ def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -
 
 def _expression(name: str, *parts: bytes) -> bytes:
     """Encode one expression of a rule, from the kernel's name for it and its attributes."""
+    # NFTA_LIST_ELEM (1) holds NFTA_EXPR_NAME (1) and NFTA_EXPR_DATA (2).
     return nest(1, attr(1, text(name)), nest(2, *parts))
 
 
@@ -284,9 +293,10 @@ def elements(
     timeout_ms: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> list[bytes]:
-    """Add elements to a set or pairs to a map. They expire after ``timeout_ms`` unless it is 0.
+    """Build the commands that add keys to a set, or key-value pairs to a map.
 
-    ``of`` is the table, ``name`` the set, and ``what`` the keys or the key-value pairs.
+    ``of`` is the table, ``name`` the set, and ``what`` the elements. They expire after ``timeout_ms`` unless
+    it is 0.
     """
     # An element has a key (1), a value (2) in a map, and a timeout (4). A message has the table (1), the set
     # (2) and a list of elements (3).
@@ -350,7 +360,9 @@ class Nft(Netlink):
         except FileNotFoundError:
             return False
         # Attribute 2 holds the table's flags, which include the dormant flag.
-        return attributes(reply[0][4:]).get(2, _be32(0)) == _be32(0)
+        no_flags = _be32(0)
+        table_flags = attributes(reply[0][4:]).get(2, no_flags)
+        return table_flags == no_flags
 
     def table_comment(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
         """Return a table's comment (possibly empty), or None if the table does not exist."""
@@ -391,7 +403,8 @@ class Nft(Netlink):
             for _, element in each(attributes(part[4:]).get(3, b"")):
                 fields = attributes(element)
                 value = attributes(fields[2]).get(1, b"") if 2 in fields else b""
-                elements[attributes(fields[1])[1]] = value
+                key = attributes(fields[1])[1]  # both wrap their bytes in NFTA_DATA_VALUE (1)
+                elements[key] = value
         return elements
 
 
@@ -409,5 +422,6 @@ def prepare(commands: Sequence[bytes]) -> bytes:
     before_last = begin + b"".join(commands[:-1])
     last_command = bytearray(commands[-1])
     # The flags are at byte 6 of the netlink header.
-    struct.pack_into("=H", last_command, 6, struct.unpack_from("=H", last_command, 6)[0] | ACK)
+    (flags,) = struct.unpack_from("=H", last_command, 6)
+    struct.pack_into("=H", last_command, 6, flags | ACK)
     return before_last + bytes(last_command) + end + struct.pack("=I", len(before_last))

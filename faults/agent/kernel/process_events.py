@@ -53,13 +53,17 @@ class ProcessEvents:
                     return
                 self.overflows += 1
                 continue
-            kind, first, second, third, fourth = _EVENT.unpack_from(data.ljust(_EVENT.size, b"\0"))
-            # A fork has the parent's thread and process IDs, then the child's. An exec or exit has the thread
-            # and process IDs, then an exit's wait status. Only a main thread has both IDs equal.
-            if kind == FORK and third == fourth:
-                yield ProcessEvent(kind, third, second)
-            elif kind in (EXEC, EXIT) and first == second:
-                yield ProcessEvent(kind, first, os.waitstatus_to_exitcode(third) if kind == EXIT else 0)
+            kind, *details = _EVENT.unpack_from(data.ljust(_EVENT.size, b"\0"))
+            # Skip the events of secondary threads: only a main thread's ID equals its process ID.
+            if kind == FORK:
+                _, parent_pid, child_tid, child_pid = details
+                if child_tid == child_pid:
+                    yield ProcessEvent(kind, child_pid, parent_pid)
+            elif kind in (EXEC, EXIT):
+                tid, pid, wait_status, _ = details
+                if tid == pid:
+                    exit_code = os.waitstatus_to_exitcode(wait_status) if kind == EXIT else 0
+                    yield ProcessEvent(kind, pid, exit_code)
 
     def close(self) -> None:
         """End the subscription. Older kernels keep producing events until they receive this request."""
@@ -68,5 +72,6 @@ class ProcessEvents:
 
     def _request(self, operation: int) -> None:
         """Send ``_LISTEN`` or ``_IGNORE`` to the process connector, in a ``struct cn_msg``."""
+        # The connector's ID (index and value), sequence, ACK, payload length (4), flags, and the payload.
         body = struct.pack("=4I2HI", _CN_PROC, _CN_PROC, 0, 0, 4, 0, operation)
         self.socket.send(message(_NLMSG_DONE, 0, body))

@@ -97,6 +97,7 @@ class Call(NamedTuple):
     def _mapped_files(self, start: int, end: int) -> list[str]:
         """Return the files that the caller has mapped within an address range."""
         with open(f"/proc/{self.thread}/maps", "rb") as file:
+            # A line is "START-END permissions offset device inode /PATH", with the addresses in hex.
             mappings = re.findall(rb"(?m)^(\w+)-(\w+) [^/\n]*(/.*)$", file.read())
         return [
             os.fsdecode(path)
@@ -106,7 +107,7 @@ class Call(NamedTuple):
 
     def _path_of_fd(self, argument: int) -> str:
         """Return the path behind a descriptor argument of the call, which may be AT_FDCWD."""
-        fd = ctypes.c_int(argument).value
+        fd = ctypes.c_int(argument).value  # the argument is an unsigned register, but AT_FDCWD is negative
         return os.readlink(f"/proc/{self.thread}/" + ("cwd" if fd == _AT_FDCWD else f"fd/{fd}"))
 
     def _read_path(self, directory_fd: int, address: int) -> str:
@@ -115,6 +116,7 @@ class Call(NamedTuple):
             path = os.fsdecode(os.pread(memory.fileno(), _PATH_MAX, address).partition(b"\0")[0])
         if not os.path.isabs(path):
             path = os.path.join(self._path_of_fd(directory_fd), path)
+        # Resolve symlinks only in the directory: ``rename`` acts on a link itself, not on its target.
         return os.path.join(os.path.realpath(os.path.dirname(path)), os.path.basename(path))
 
 
@@ -175,5 +177,5 @@ def receive(listener: int) -> Call | None:
         fcntl.ioctl(listener, _RECEIVE, buffer)
     except OSError:
         return None
-    identifier, thread, _, number, _, _, *arguments = _NOTIFICATION.unpack(buffer)
+    identifier, thread, _flags, number, _architecture, _ip, *arguments = _NOTIFICATION.unpack(buffer)
     return Call(listener, identifier, thread, _ABIS[_MACHINE].calls[number], tuple(arguments))

@@ -99,7 +99,8 @@ class MonitorLoop:
             now = monotonic()
             # ``timers`` is a heap of (due time, insertion order, timer). A cancelled timer has no ``call``.
             while timers and timers[0][0] <= now:
-                call = heapq.heappop(timers)[2].call
+                _, _, timer = heapq.heappop(timers)
+                call = timer.call
                 if call is not None:
                     call()
             timeout_s = max(0.0, timers[0][0] - monotonic()) if timers else -1

@@ -131,6 +131,7 @@ class Monitor:
         self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
+        # These nodes have no network namespace (``ns``) now.
         removed_names = [str(node["name"]) for node in described if node["ns"] is None]
         self._workloads.follow(removed_names)
         if "far" in request.fields:
@@ -263,12 +264,12 @@ class Monitor:
         else:
             if fields.get("processes"):
                 self._stalls.start()
+            interval_s = request.seconds("every", 1.0)
+            queries_by_key = {entry.key: entry for entry in map(Entry, fields.get("fetch") or ())}
             self._observer.observe(
                 SamplingConfig(
-                    every=request.seconds("every", 1.0),
-                    questions=list(
-                        {entry.key: entry for entry in map(Entry, fields.get("fetch") or ())}.values()
-                    ),
+                    every=interval_s,
+                    questions=list(queries_by_key.values()),
                     sockets=bool(fields.get("sockets")),
                     sweep=bool(fields.get("sweep")),
                     processes=bool(fields.get("processes")),
@@ -318,6 +319,7 @@ class Monitor:
         self._loop.task(self._tail.read(limit_s), reply, request.failed)
 
     def _do_crash_line(self, request: Request) -> None:
+        """Reply with the last fatal line of the log ``file`` after the byte offset ``from``, or with ""."""
         request.ok({"text": crash_line(str(request.fields["file"]), int(request.fields.get("from", 0)))})
 
     def _do_logged(self, request: Request) -> None:

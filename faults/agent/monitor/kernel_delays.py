@@ -84,6 +84,7 @@ class KernelDelays:
         cpu_s: dict[int, float] = {}
         times: dict[str, ThreadTimes] = {}
         for pid in pids:
+            # These are the fields after the parenthesized command name; none if the process has exited.
             fields = self._files.read(f"/proc/{pid}/stat").rpartition(b")")[2].split(None, 15)
             try:
                 threads = os.listdir(f"/proc/{pid}/task")
@@ -95,9 +96,9 @@ class KernelDelays:
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
         # Throttling is read from the first process's cgroups, except those that also contain the agent.
-        node_cgroups = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(
-            self._own_cgroups
-        )
+        first_pid = next(iter(cpu_s), None)
+        first_process_cgroups = [] if first_pid is None else self._cached_cgroups(first_pid)
+        node_cgroups = set(first_process_cgroups) - set(self._own_cgroups)
         return NodeDelays(cpu_s, times, sum(map(self._throttled_s, node_cgroups)))
 
     def thread(self, task: str) -> ThreadTimes:
@@ -117,8 +118,9 @@ class KernelDelays:
         match = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
         if not match:
             return 0.0
-        units_per_s = 1e6 if match[1] == b"usec" else 1e9
-        return int(match[2]) / units_per_s
+        key_suffix, throttled = match.groups()
+        units_per_s = 1e6 if key_suffix == b"usec" else 1e9
+        return int(throttled) / units_per_s
 
     def _cached_cgroups(self, pid: int) -> list[str]:
         """Return ``_cgroups(pid)``, cached by the contents of the process's cgroup file."""
@@ -157,6 +159,9 @@ def _steal_s(stat: bytes) -> float:
 
 
 def _pressure_s(pressure: bytes) -> float:
-    """Return the time in which all tasks that were not idle waited for a resource (PSI ``full``)."""
+    """Return the seconds in which all non-idle tasks waited for a resource.
+
+    ``pressure`` is the content of a PSI file, whose ``full`` line gives the total in microseconds.
+    """
     match = _FULL.search(pressure)
     return int(match[1]) / 1e6 if match else 0.0

@@ -15,7 +15,7 @@ class OpenFiles:
         self._unused: dict[str, int] = {}
 
     def read(self, path: str) -> bytes:
-        """Return the current start of a file, or nothing if it cannot be read."""
+        """Read the first ``MAX_BYTES`` of a file and keep it open. Return ``b""`` if it cannot be read."""
         if path in self._unused:
             self._used[path] = self._unused.pop(path)
         try:

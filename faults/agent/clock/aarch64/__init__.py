@@ -77,9 +77,10 @@ def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: 
         return True
     # ``& ~7`` rounds the length down to whole 8-byte words.
     stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))
-    blob_size = blob_range[1] - blob_range[0]
-    # The masked difference is below the size only for an address within the blob.
-    return any((word - blob_range[0]) & _ADDRESS_MASK < blob_size for word in (position.link, *stack_words))
+    blob_start, blob_end = blob_range
+    # The mask removes the pointer authentication code from a signed return address.
+    offsets_in_blob = ((word - blob_start) & _ADDRESS_MASK for word in (position.link, *stack_words))
+    return any(offset < blob_end - blob_start for offset in offsets_in_blob)
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:

@@ -71,7 +71,8 @@ def branch(source: int, goal: int) -> bytes:
 
 def syscall_stub(number: int) -> bytes:
     """Encode a function that makes the system call: mov x8, number; svc; ret."""
-    return struct.pack("<I", 0xD2800008 | number << 5) + SVC + struct.pack("<I", _RET)
+    mov_x8 = 0xD2800008 | number << 5  # the immediate operand starts at bit 5
+    return struct.pack("<I", mov_x8) + SVC + struct.pack("<I", _RET)
 
 
 def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
@@ -120,8 +121,10 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
             displacement += (source >> 12) - (place >> 12)
         else:
             displacement += source - place
-        return _with_field(word & ~(3 << 29) | (displacement & 3) << 29, 5, 19, displacement >> 2)
-    encoding_class = word >> 25 & 15
+        with_low_bits = word & ~(3 << 29) | (displacement & 3) << 29
+        return _with_field(with_low_bits, lowest_bit=5, width=19, value=displacement >> 2)
+    # The instructions accepted below do not depend on their address, so they move unchanged.
+    encoding_class = word >> 25 & 15  # bits 25-28
     if encoding_class in (4, 6, 12, 14):  # loads and stores
         return word
     # Data processing (immediate), except autiasppc.

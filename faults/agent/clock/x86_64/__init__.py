@@ -81,11 +81,10 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
 
 def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: tuple[int, int]) -> bool:
     """Return whether any 8-byte word on the stack may be a return address into the injected code."""
+    blob_start, blob_end = blob_range
     # ``& ~7`` rounds the length down to whole 8-byte words.
-    return any(
-        blob_range[0] <= word < blob_range[1]
-        for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7])
-    )
+    stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))
+    return any(blob_start <= word < blob_end for word in stack_words)
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:

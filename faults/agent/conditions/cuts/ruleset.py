@@ -111,6 +111,7 @@ def _match_neighbor_discovery() -> list[bytes]:
 def _match_client(client: str, port: int) -> list[bytes]:
     """Build expressions that match packets from ``client`` to the local ``port``."""
     register = nft.REG32_00
+    # The offset and size, in bytes, locate the source address in the IP header.
     protocol, source_offset, address_size = (
         (nft.NFPROTO_IPV6, 8, 16) if ":" in client else (nft.NFPROTO_IPV4, 12, 4)
     )
@@ -119,7 +120,7 @@ def _match_client(client: str, port: int) -> list[bytes]:
         nft.same(register, bytes([protocol])),
         nft.load_network(source_offset, address_size, register),
         nft.same(register, pack_address(client)),
-        nft.load_transport(2, 2, register),  # destination port
+        nft.load_transport(offset=2, length=2, register=register),  # destination port
         nft.same(register, struct.pack(">H", port)),
     ]
 
@@ -145,7 +146,7 @@ def _match_set(kind: str, version: str) -> list[bytes]:
     if kind != "any":
         # Append the destination address and a port to the key, in consecutive 32-bit registers.
         registers_per_address = address_size // 4
-        port_offset = 2 if kind == "to" else 0
+        port_offset = 2 if kind == "to" else 0  # the destination port follows the 2-byte source port
         expressions.append(
             nft.load_network(source_offset + address_size, address_size, register + registers_per_address)
         )

@@ -221,11 +221,10 @@ def _reject_same_address(
     block_of = {name: index for index, block in enumerate(blocks) for name in block}
 
     def cut_between(sender: str, receiver: str) -> Hashable:
-        return (
-            cut.get((block_of[sender], block_of[receiver]))
-            if sender in block_of and receiver in block_of
-            else None
-        )
+        """Return the value in ``cut`` for the link from sender to receiver, or None if it is not cut."""
+        if sender not in block_of or receiver not in block_of:
+            return None
+        return cut.get((block_of[sender], block_of[receiver]))
 
     for names in sharing_groups:
         for first in names:
@@ -235,6 +234,7 @@ def _reject_same_address(
                         f"{first} and {second} have the same address: they cannot be partitioned from each "
                         "other"
                     )
+        # In each direction, every other node must be cut from all members of the group in the same way.
         for peer in node_addresses:
             if peer in names:
                 continue

@@ -138,17 +138,14 @@ class SwitchPartitions:
             block: [socket.inet_aton(locations[name].address) for name in desired.blocks[block]]
             for block in {block for pair in desired.cut for block in pair}
         }
-        return {
-            _BLOCK[0]: {address: mark for block, mark in marks.items() for address in addresses[block]},
-            _CUT[0]: dict.fromkeys(
-                (
-                    marks[block] + destination
-                    for block, to_block in desired.cut
-                    for destination in addresses[to_block]
-                ),
-                b"",
-            ),
-        }
+        mark_by_address = {address: mark for block, mark in marks.items() for address in addresses[block]}
+        cut_keys = (
+            marks[from_block] + destination
+            for from_block, to_block in desired.cut
+            for destination in addresses[to_block]
+        )
+        (block_map_name, _), (cut_set_name, _) = _BLOCK, _CUT
+        return {block_map_name: mark_by_address, cut_set_name: dict.fromkeys(cut_keys, b"")}
 
     def _port_cut_elements(
         self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
@@ -174,18 +171,18 @@ class SwitchPartitions:
         for from_block, to_block, cut_ports in desired.port_cut:
             for receiver in (locations[name] for name in desired.port_blocks[to_block]):
                 address, dst_ports = socket.inet_aton(receiver.address), numbers(receiver.ports, cut_ports)
-                for ports, _, mark in senders[from_block]:
-                    to_set |= dict.fromkeys((mark + address + _pack_port(port) for port in dst_ports), b"")
-                    from_set |= dict.fromkeys(
-                        (mark + address + _pack_port(port) for port in numbers(ports, cut_ports)), b""
-                    )
+                for sender_ports, _, mark in senders[from_block]:
+                    to_set |= {mark + address + _pack_port(port): b"" for port in dst_ports}
+                    src_ports = numbers(sender_ports, cut_ports)
+                    from_set |= {mark + address + _pack_port(port): b"" for port in src_ports}
         mark_by_address = {
             socket.inet_aton(node.address): mark
             for groups in senders.values()
             for _, nodes, mark in groups
             for node in nodes
         }
-        return {_PORT_BLOCK[0]: mark_by_address, _TO[0]: to_set, _FROM[0]: from_set}
+        (map_name, _), (to_set_name, _), (from_set_name, _) = _PORT_BLOCK, _TO, _FROM
+        return {map_name: mark_by_address, to_set_name: to_set, from_set_name: from_set}
 
     def commit(self, prepared: PreparedTransaction, now: float) -> None:
         """Apply a prepared transaction. ``now`` is the agent's monotonic time in seconds.

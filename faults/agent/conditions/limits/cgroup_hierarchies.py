@@ -36,7 +36,8 @@ class Hierarchy(NamedTuple):
                 lines = file.read().splitlines()
             with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
                 # The flags are the seventh field after the parenthesized command name.
-                flags = int(file.read(1024).rpartition(b")")[2].split()[6])
+                fields_after_name = file.read(1024).rpartition(b")")[2].split()
+                flags = int(fields_after_name[6])
         except OSError:
             return None
         if flags & _PF_EXITING:  # the kernel reports an exiting process as being in the root cgroup

@@ -115,7 +115,8 @@ class Cgroup:
         """The cgroup that most of the processes came from."""
         self._write_undo_record = note
         self._parent = _find_parent(tree, os.path.commonpath(list(original_counts)), set(self.origins))
-        self.folder = os.path.join(self._parent, PREFIX + owner + "." + re.sub(r"[^\w-]", "_", node))
+        safe_node_name = re.sub(r"[^\w-]", "_", node)
+        self.folder = os.path.join(self._parent, PREFIX + owner + "." + safe_node_name)
         self._write_undo_record(self.record)
         try:
             with contextlib.suppress(FileExistsError):
@@ -256,7 +257,8 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
         try:
             _disable_controllers(folder)
             for pid, (started, original_cgroup) in record["was"].items():
-                if start_ticks(int(pid)) == started and int(pid) in processes(folder):
+                is_same_process = start_ticks(int(pid)) == started  # the pid may have been reused
+                if is_same_process and int(pid) in processes(folder):
                     _move(int(pid), _nearest_existing(original_cgroup))
             for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
                 pids = processes(folder)

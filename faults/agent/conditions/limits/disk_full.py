@@ -148,7 +148,10 @@ def undo_ballast(record: Mapping[str, Any]) -> str | None:
 
 
 def _allocate_all(path: str) -> str | None:
-    """Allocate all free blocks to the file, halving the chunk size after each ENOSPC."""
+    """Allocate all free blocks to the file; return an error message or None.
+
+    The chunk size is halved after each ENOSPC, until it is smaller than one block.
+    """
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     try:
         stats = os.fstatvfs(fd)

@@ -106,4 +106,8 @@ def writes_through(folder: str) -> bool:
         rows = [line.split() for line in file]
     # Field 4 is the escaped mount point, and the last field holds the superblock options.
     mounts = [row for row in rows if row[4].encode().decode("unicode_escape") == os.path.realpath(folder)]
-    return bool(mounts) and "sync" in mounts[-1][-1].split(",")
+    if not mounts:
+        return False
+    visible_mount = mounts[-1]  # a later mount hides the earlier ones
+    superblock_options = visible_mount[-1].split(",")
+    return "sync" in superblock_options

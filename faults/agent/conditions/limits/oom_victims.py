@@ -46,4 +46,5 @@ def _memory_upper_bound(pid: int) -> int:
 def _read_sizes(path: str) -> dict[str, int]:
     """Parse a file of ``Name: 12 kB`` lines into sizes in bytes."""
     rows = (line.split() for line in read(path).splitlines())
-    return {row[0].rstrip(":"): int(row[1]) << 10 for row in rows if len(row) == 3 and row[2] == "kB"}
+    size_rows = (row for row in rows if len(row) == 3 and row[2] == "kB")
+    return {label.rstrip(":"): int(size_kib) * 1024 for label, size_kib, _ in size_rows}

@@ -144,7 +144,9 @@ def _cpu_time_of(pid: int) -> float:
     """Return the CPU time of a process, in seconds."""
     try:
         with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
-            fields = file.read(1024).rpartition(b")")[2].split()
+            # The command name is in parentheses and may contain spaces, so split only what follows it.
+            fields_after_name = file.read(1024).rpartition(b")")[2].split()
     except OSError:
         return 0.0
-    return (int(fields[11]) + int(fields[12])) / _TICKS_PER_S  # utime + stime
+    user_ticks, system_ticks = int(fields_after_name[11]), int(fields_after_name[12])
+    return (user_ticks + system_ticks) / _TICKS_PER_S

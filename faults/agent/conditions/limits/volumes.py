@@ -179,7 +179,7 @@ def _attach(image_fd: int, name: str) -> int:
             device_number = fcntl.ioctl(control_fd, _LOOP_GET_FREE)
             device_fd = os.open(f"/dev/loop{device_number}", os.O_RDWR | os.O_CLOEXEC)
             try:
-                label = f"seatrial {name}".encode()[:63]
+                label = f"seatrial {name}".encode()[:63]  # the file name field has 64 bytes, with the NUL
                 # struct loop_config: only the backing file, the flags and the file name are set.
                 loop_info = (0, 0, 0, 0, 0, 0, 0, 0, _AUTOCLEAR)
                 config = _LOOP_CONFIG.pack(image_fd, 0, *loop_info, label, b"", b"", 0, 0, *(0,) * 8)

@@ -306,7 +306,7 @@ class Rules:
             source_type, source_size = address_type, address_size
             destination_register = source_register + address_size // 4  # a register holds 4 bytes
             load_source = nft.load_network(source_offset, address_size, source_register)
-        # The type of a concatenation, as the nft program numbers it.
+        # The key is (type, size in bytes). A concatenated type has 6 bits for each component.
         key_type = (source_type << 6 | address_type, source_size + address_size)
         # The delay engine (``hook.queue``) reads the class from the packet's mark, and HTB from its priority.
         assign_class = (

@@ -178,6 +178,7 @@ class PacketEngine:
     def _release(self, until: float) -> None:
         """Send the verdicts and duplicate packets that are due by ``until``."""
         scheduled = self._scheduled
+        # The heap's first entry is the earliest, and each entry starts with its release time.
         while scheduled and scheduled[0][0] <= until:
             _, _, namespace, queue, payload = heapq.heappop(scheduled)
             if queue is None:

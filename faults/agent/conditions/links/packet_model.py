@@ -34,8 +34,10 @@ class PacketModel:
 
     def __init__(self, condition: Impairment, chance: RandomSource) -> None:
         self._random = chance
-        self._delay_s, self._jitter_s, self._loss, self._duplicate = condition[:4]
-        self._reorder, self._corrupt, self._rate = condition[4:]
+        self._delay_s, self._jitter_s = condition.delay_s, condition.jitter_s
+        self._loss, self._duplicate = condition.loss, condition.duplicate
+        self._reorder, self._corrupt = condition.reorder, condition.corrupt
+        self._rate = condition.rate_bit_s
         self._backlog_s = condition.backlog_bytes * 8 / self._rate if self._rate else 0.0
         self._idle_at: dict[bytes, float] = {}
         self.timed = bool(self._rate)
@@ -77,7 +79,8 @@ class PacketModel:
 def flip_bit(packet: bytes, random: Random) -> bytes:
     """Flip one random bit after the IP header, in the part that transport checksums cover."""
     # An IPv6 header has a fixed size. An IPv4 header gives its size in 32-bit words.
-    header_size = 40 if packet[0] >> 4 == 6 else (packet[0] & 15) * 4
+    ip_version, ipv4_header_words = packet[0] >> 4, packet[0] & 15
+    header_size = 40 if ip_version == 6 else ipv4_header_words * 4
     if header_size >= len(packet):
         return packet
     corrupted = bytearray(packet)

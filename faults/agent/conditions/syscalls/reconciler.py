@@ -256,7 +256,8 @@ def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
     A call that syncs the whole file system gives ``"."``.
     """
     # A crash point counts one system call. An fsync fault stands for the disk, so it affects all sync calls.
-    applies = call.name in SYNC_CALLS if rule.do in _EFFECTS else call.name.startswith(rule.call)
+    is_fsync_fault = rule.do in _EFFECTS
+    applies = (call.name in SYNC_CALLS) if is_fsync_fault else call.name.startswith(rule.call)
     if not applies or not node.spec.data:
         return None
     data_folder = os.path.realpath(node.spec.data)

@@ -38,25 +38,27 @@ def relayed_pairs(
     ``strays`` are the endpoints with an unknown peer, and ``listening`` has the listening ports by node
     index.
     """
-    ports = {node: {port.to_bytes(2, "big") for port in numbers} for node, numbers in listening.items()}
+    listening_ports = {
+        node: {port.to_bytes(2, "big") for port in numbers} for node, numbers in listening.items()
+    }
     servers: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
     clients = []
     for endpoint in strays:
         # Smaller byte counts often coincide by chance.
         if endpoint.acked + endpoint.received >= LEAST:
-            if endpoint.port in ports.get(endpoint.node, ()):
+            if endpoint.port in listening_ports.get(endpoint.node, ()):
                 servers.setdefault((endpoint.acked, endpoint.received), []).append(endpoint)
             else:
                 clients.append(endpoint)
     if not servers:
         return
     # A client matches a server with mirrored byte counts, give or take the SYN. Only a unique match counts.
-    for endpoint in clients:
+    for client in clients:
         matches = [
             server
-            for sent in (endpoint.acked - SYN_BYTES, endpoint.acked)
-            for received in (endpoint.received, endpoint.received + SYN_BYTES)
-            for server in servers.get((received, sent), ())
+            for server_received in (client.acked - SYN_BYTES, client.acked)
+            for server_acked in (client.received, client.received + SYN_BYTES)
+            for server in servers.get((server_acked, server_received), ())
         ]
-        if len(matches) == 1 and matches[0].node != endpoint.node:
-            yield endpoint, matches[0]
+        if len(matches) == 1 and matches[0].node != client.node:
+            yield client, matches[0]

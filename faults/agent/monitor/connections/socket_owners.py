@@ -40,7 +40,8 @@ class Owners:
         # Sockets without a known owner are looked up again periodically, or when the processes change.
         if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
             self._unowned.clear()
-        if inodes - self._node_by_inode.keys() - self._unowned:
+        new_inodes = inodes - self._node_by_inode.keys() - self._unowned
+        if new_inodes:
             self._node_by_inode = _unique_owners(
                 {node.index: open_socket_inodes(node.pids) for node in nodes}
             )
@@ -97,7 +98,7 @@ def open_socket_inodes(pids: Iterable[int]) -> set[int]:
             except OSError:
                 continue
             if target.startswith("socket:["):
-                inodes.add(int(target[8:-1]))
+                inodes.add(int(target[len("socket:[") : -1]))  # the link reads "socket:[INODE]"
     return inodes
 
 
@@ -111,7 +112,11 @@ def ambiguous_endpoints(
     endpoints = {}
     for row in rows:
         node = owner.get(row.inode)
-        if node is not None and (address_id := _address_id(row.source, node, index)) != index.get(row.source):
+        if node is None:
+            continue
+        # If the address is not one of the owner's, this is the owner's ID for unlisted addresses.
+        address_id = _address_id(row.source, node, index)
+        if address_id != index.get(row.source):
             endpoints[unmap_address(row.source), row.port] = address_id
     return endpoints
 
@@ -132,6 +137,7 @@ def endpoints_of(
     maps to ``row.seen``: (milliseconds since the last ACK, bytes acknowledged).
     """
     rows = list(rows)
+    # (local address, local port, remote address, remote port) → the node that owns the socket, if any.
     local_owners = {
         (
             unmap_address(local_row.source),
@@ -159,7 +165,8 @@ def endpoints_of(
                 UnmatchedEndpoint(node, row.port, row.peer_port, *row.seen, row.received, row.target)
             )
         elif node_of(peer_id) != node:
-            endpoints[_address_id(row.source, node, index), row.port, peer_id, row.peer_port] = row.seen
+            local_id = _address_id(row.source, node, index)
+            endpoints[local_id, row.port, peer_id, row.peer_port] = row.seen
     return endpoints
 
 

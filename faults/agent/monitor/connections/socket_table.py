@@ -65,8 +65,8 @@ class Table:
     def graph(self, since: float | None = None) -> dict[str, Any]:
         """Return the peer graph as a ``sockets`` reply. With ``since``, keep only edges with a later ACK.
 
-        For a connection to another host only the local endpoint is visible, and it is reported separately in
-        ``remote_nodes``.
+        ``half`` lists the pairs that have only half-open connections. For a connection to another host only
+        the local endpoint is visible, and it is reported separately in ``far``.
         """
         edges, half_open = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
@@ -107,6 +107,7 @@ class Table:
                 continue  # counted at the other endpoint
             # The high bits of an address ID are the node's index.
             node_a, node_b = local_id >> SHIFT, remote_id >> SHIFT
+            # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
             if peer_stats is None and (nat_endpoint := nat_endpoints.get((node_b, peer_port))):
                 peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
                 node_a, node_b = min(node_a, node_b), max(node_a, node_b)
@@ -166,10 +167,10 @@ class Table:
         for client, server in relayed_pairs(self.unmatched_endpoints, listening):
             a, b = self.nodes[client.node].name, self.nodes[server.node].name
             if (a, b) in crossing or (b, a) in crossing:
-                ports = (int.from_bytes(port, "big") for port in (client.port, server.port))
-                relayed.append(
-                    [a, b, ">".join(map(str, ports)) + " passed on", client.acked + client.received]
-                )
+                client_port = int.from_bytes(client.port, "big")
+                server_port = int.from_bytes(server.port, "big")
+                byte_count = client.acked + client.received
+                relayed.append([a, b, f"{client_port}>{server_port} passed on", byte_count])
         return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
@@ -184,20 +185,14 @@ class Table:
                 self.nodes[peer_index].name if peer_index in self.nodes else self.remote_nodes.get(peer_index)
             )
             if peer is not None:
-                name, key = (
-                    self.nodes[node_of(local_id)].name,
-                    f"{_format_port(local_id, port)}>{_format_port(remote_id, peer_port)}",
-                )
-                yield name, peer, key, stats
+                name = self.nodes[node_of(local_id)].name
+                local_label, remote_label = _format_port(local_id, port), _format_port(remote_id, peer_port)
+                yield name, peer, f"{local_label}>{remote_label}", stats
                 # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
                 nat_endpoint = nat_endpoints.get((peer_index, peer_port))
                 if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
-                    yield (
-                        peer,
-                        name,
-                        f"{_format_port(remote_id, peer_port)}>{_format_port(local_id, port)}",
-                        (nat_endpoint.last_ms, nat_endpoint.acked),
-                    )
+                    peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
+                    yield peer, name, f"{remote_label}>{local_label}", peer_stats
 
 
 def _format_port(address_id: int, port: bytes) -> str:
@@ -261,9 +256,8 @@ def at_ports(
         blocked = cut.get((a, b), set()) | cut.get((b, a), set())
         # A key is "PORT>PORT". A port may have a suffix after a dot or a space.
         port_a, port_b = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
-        if port_a in numbers_of(declared.get(a, {}), blocked) or port_b in numbers_of(
-            declared.get(b, {}), blocked
-        ):
+        declared_by_a, declared_by_b = declared.get(a, {}), declared.get(b, {})
+        if port_a in numbers_of(declared_by_a, blocked) or port_b in numbers_of(declared_by_b, blocked):
             matching.append(stream)
     return matching
 
@@ -317,6 +311,7 @@ class Sockets:
         shared = self._group_by_namespace()
         ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
         selected_ids = {watched.index for watched in selected}
+        # An endpoint's first item is the ID of its local address.
         ends |= {end: stats for end, stats in shared_ends.items() if node_of(end[0]) in selected_ids}
         for node in selected:
             ports: set[int] = set()
@@ -363,6 +358,7 @@ class Sockets:
             for inode, peer_inode in peer_inodes.items()
         }
         identities = {watched.name: watched.identity for watched in chosen}
+        # A node's ``identity`` is that of its network namespace.
         shared = {(a, b) for a, b in pairs if a in identities and identities[a] == identities.get(b)}
         sorted_pairs = {tuple(sorted(pair)) for pair in pairs}
         return {

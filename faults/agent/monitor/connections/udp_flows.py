@@ -81,7 +81,8 @@ class UdpFlows:
 
             with ThreadPoolExecutor(64) as pool:
                 while self._namespaces:
-                    pool.submit(self._namespaces.popitem()[1].counters.close)
+                    _, namespace = self._namespaces.popitem()
+                    pool.submit(namespace.counters.close)
 
     def detect(self, table: Table) -> Task[None]:
         """In automatic mode, start counting UDP packets if a node has a UDP socket and no two nodes use TCP.
@@ -176,9 +177,10 @@ class UdpFlows:
         namespace = self._namespaces[first.identity]
         namespace.nodes = {node.name for node in nodes}
         packets: dict[bytes, bytes] = {}
-        for version in {
+        ip_versions = {
             6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)
-        }:
+        }
+        for version in ip_versions:
             packets.update(namespace.counters.read(version))
         # Identify the nodes of new flows, and forget the flows that have expired.
         if namespace.flows.keys() != packets.keys():
@@ -208,7 +210,8 @@ class UdpFlows:
         if not sources or not targets or any(self._nodes.is_probe_port(*end) for end in ends):
             return None
         source, target = sources[0].name, targets[0].name
-        end_ports = [(self._nodes.ports_of(node.name), used) for node, used in ends]
+        # For each end: the ports that its node declares, and the port that the flow uses there.
+        end_ports = [(self._nodes.ports_of(node.name), actual) for node, actual in ends]
         # In a shared namespace, a flow to a node with declared ports must use a declared port at one end.
         if (
             targets[0].shared
@@ -245,9 +248,9 @@ class UdpFlows:
                 f"{node} also listens on TCP port {port}, so its UDP traffic may be only discovery"
             )
         elif source_port not in first_ports and port not in first_ports:
+            _, first_port = first_ports
             text = (
-                f"{node} receives UDP traffic on ports {first_ports[1]} and {port}, "
-                f"so some may be only discovery"
+                f"{node} receives UDP traffic on ports {first_port} and {port}, so some may be only discovery"
             )
             self._ambiguous.setdefault(node, text)
 

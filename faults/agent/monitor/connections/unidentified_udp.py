@@ -154,7 +154,10 @@ class UnidentifiedFlows:
     def _flows(
         self, node: WatchedNode, state: _NodeState, direction: str
     ) -> Iterator[tuple[bytes, bytes, int, int, int]]:
-        """Yield the decoded key and packet count of each flow that could be with another host's node."""
+        """Yield (source address, target address, source port, target port, packets) for the node's flows.
+
+        ``direction`` is ``in`` or ``out``. Flows that cannot be with another host's node are left out.
+        """
         if not state.counters:  # counting has not started
             return
         for version in (4, 6):

@@ -164,7 +164,8 @@ class _PartialLine:
     def add(self, text: bytes, written: Interval) -> Interval:
         """Append text to the line, and return the interval in which its unsearched part was written."""
         self.text += text
-        self.unsearched = Interval((self.unsearched or written).start, written.end)
+        earliest_write = self.unsearched or written
+        self.unsearched = Interval(earliest_write.start, written.end)
         return self.unsearched
 
 
@@ -218,7 +219,10 @@ class Splitter:
         return min((written.start for written in intervals if written), default=float("inf"))
 
     def flush(self, before: float) -> Iterator[Block]:
-        """Yield partial lines begun before a time: a program that dies does not finish its last line."""
+        """Yield the unfinished lines whose unsearched text may date from the time ``before`` or earlier.
+
+        They must be searched too, because a program that dies does not finish its last line.
+        """
         for partial in (self._partial_line, *self._streams.values()):
             written = partial.unsearched
             if written and written.start <= before:

@@ -29,15 +29,18 @@ class Timestamp(NamedTuple):
 
 
 def timestamp_of(line: str, before: int) -> Timestamp | None:
-    """Return when a line says that it was logged.
+    """Return the timestamp that the logger wrote into a line, or None if it has none.
 
-    That is the first time of day or Unix time ahead of the position ``before``, or else one of the
-    ``FIELDS``. Other times in a line may describe the message, such as a block's timestamp.
+    That is the first time of day or Unix time that starts before the character index ``before``, or else the
+    value of a JSON or logfmt key in ``FIELDS``. Other times in a line are ignored, because they may describe
+    the message, such as a block's timestamp.
     """
     # Outside JSON, look in the line's plain-text prefix, which ends at the first structured field.
     if not line.lstrip().startswith("{"):
         prefix = re.split(r"[={]", line[: min(before, _PREFIX_CHARS)], maxsplit=1)[0]
-        if (match := _TIME.search(line, 0, 2 * _PREFIX_CHARS)) and match.start() < len(prefix):
+        # Search beyond the prefix, so that a timestamp that starts inside it is not cut short.
+        match = _TIME.search(line, 0, 2 * _PREFIX_CHARS)
+        if match and match.start() < len(prefix):
             return _timestamp(match)
     if len(line) > _MAX_STRUCTURED_CHARS:
         return None

@@ -89,7 +89,8 @@ class Matches:
                 self._fact_line_counts[node, name] += 1
                 self._emit_line(node, name, pattern.excerpt(match.string), written)
                 continue
-            key = node, name, tuple(group is None for group in last_values)
+            unmatched_groups = tuple(group is None for group in last_values)
+            key = node, name, unmatched_groups
             # Removing a superseded line, instead of overwriting it, keeps the lines in the order written.
             skipped = self._delayed_facts.pop(key, None) is not None
             self._delayed_facts[key] = pattern.excerpt(match.string), written, skipped
@@ -99,12 +100,13 @@ class Matches:
     ) -> None:
         """Report the message IDs that a pattern captures, or a gap if they are too many or too long."""
         ids: dict[str, tuple[str, int]] = {}  # ID → its first line, and its position there
-        for match in (match for line in lines for match in pattern.regex.finditer(line) if match[1]):
-            ids.setdefault(match[1], (match.string, match.start(1)))
+        for line in lines:
+            for match in pattern.regex.finditer(line):
+                if captured_id := match[1]:
+                    ids.setdefault(captured_id, (line, match.start(1)))
         self._id_counts[node, name] += len(ids)
-        if self._id_counts[node, name] > MAX_IDS or any(
-            len(message_id) > MAX_ID_LENGTH for message_id in ids
-        ):
+        has_too_many = self._id_counts[node, name] > MAX_IDS
+        if has_too_many or any(len(message_id) > MAX_ID_LENGTH for message_id in ids):
             self.gap(node, written, "flood", name)
         elif ids:
             stamps = self._timestamp_fields((node, name), ids.values(), written.end)
@@ -171,9 +173,9 @@ class Matches:
         # The intervals in which the first and the last line were written.
         first, last = batch.first, batch.last
         widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
-        self._emit_line(
-            key[0], key[1], batch.text, Interval(first.start, last.end), count=batch.count, **widths
-        )
+        node, pattern_name = key
+        written = Interval(first.start, last.end)
+        self._emit_line(node, pattern_name, batch.text, written, count=batch.count, **widths)
 
     def _emit_line(self, node: str, name: str, text: str, written: Interval, **extra_fields: object) -> None:
         times = {"from": written.start, "at": written.end}

@@ -158,7 +158,10 @@ class Tail:
                     self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
 
     def _write_time(self, block: Block) -> Interval:
-        """Return when a block was written: the container runtime's timestamp if plausible, else by polls."""
+        """Return the interval in which a block was written, in monotonic seconds.
+
+        Use the container runtime's timestamp if it is plausible, otherwise the interval that polling found.
+        """
         wall_time = container_logs.parse_timestamp(block.stamp)
         if wall_time is not None:
             monotonic_time = wall_time - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()

@@ -42,10 +42,10 @@ class _Message(ctypes.Structure):
 
 def _sockaddr(host: str, port: int) -> bytes:
     """Encode a ``struct sockaddr_in`` or ``sockaddr_in6``."""
+    # The address family is in host byte order, and the rest in network byte order.
     if ":" in host:
-        return struct.pack("=H", socket.AF_INET6) + struct.pack(
-            "!HI16sI", port, 0, socket.inet_pton(socket.AF_INET6, host), 0
-        )
+        address, flow_info, scope_id = socket.inet_pton(socket.AF_INET6, host), 0, 0
+        return struct.pack("=H", socket.AF_INET6) + struct.pack("!HI16sI", port, flow_info, address, scope_id)
     return struct.pack("=H", socket.AF_INET) + struct.pack("!H4s8x", port, socket.inet_aton(host))
 
 
@@ -76,12 +76,13 @@ class Sender:
         # The messages are stored twice in a row, so those to the other hosts follow index ``i`` directly.
         while handled < self._host_count - 1:
             batch_size = min(_MAX_MESSAGES, self._host_count - 1 - handled)
-            start = ctypes.byref(self._messages, (i + 1 + handled) * ctypes.sizeof(_Message))
+            next_index = i + 1 + handled
+            start = ctypes.byref(self._messages, next_index * ctypes.sizeof(_Message))
             sent = _libc.sendmmsg(fd, start, batch_size, socket.MSG_DONTWAIT)
             if sent > 0:
                 handled += sent
             else:  # the batch's first message failed: record it, and continue after it
-                failed.append(((i + 1 + handled) % self._host_count, ctypes.get_errno()))
+                failed.append((next_index % self._host_count, ctypes.get_errno()))
                 handled += 1
         return failed
 

@@ -33,12 +33,11 @@ class ProbeTolerances:
         try:
             blocks = described["blocks"]
             self._block_of = {str(name): i for i, block in enumerate(blocks) for name in block}
-            for i, j, slack_s, loss_streak in described["pairs"]:
-                if not (
-                    0 <= i < len(blocks) and 0 <= j < len(blocks) and 0 <= slack_s <= 600 and loss_streak >= 1
-                ):
+            for from_block, to_block, slack_s, loss_streak in described["pairs"]:
+                blocks_exist = 0 <= from_block < len(blocks) and 0 <= to_block < len(blocks)
+                if not (blocks_exist and 0 <= slack_s <= 600 and loss_streak >= 1):
                     raise ValueError("out of range")
-                self._pairs[i, j] = float(slack_s), int(loss_streak)
+                self._pairs[from_block, to_block] = float(slack_s), int(loss_streak)
         except (KeyError, TypeError, ValueError):
             raise Refused(
                 "'patience' must contain 'blocks' of node names and 'pairs' of the form [i, j, slack_s, row]"

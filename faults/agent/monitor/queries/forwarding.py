@@ -53,6 +53,7 @@ class _Stream:
     def _on_ready(self, events: int) -> None:
         """Advance the connection or the transfer, and end the stream on an error."""
         try:
+            # ``_connect`` returns 0 once the handshakes are complete, and only then is data transferred.
             awaited_events = self._connect() or self._transfer()
         except OSError as error:
             self._owner.end(self._number, reason_of(error, "unreachable"))
@@ -80,7 +81,8 @@ class _Stream:
             self._received += len(data)
         if self._unsent:
             with suppress(BlockingIOError):
-                self._unsent = self._unsent[self._sock.send(self._unsent) :]
+                sent_bytes = self._sock.send(self._unsent)
+                self._unsent = self._unsent[sent_bytes:]
         return select.EPOLLIN | (select.EPOLLOUT if self._unsent else 0)
 
     def close(self) -> None:
@@ -121,9 +123,8 @@ class Forwarder:
 
     def _on_nodes_changed(self, names: frozenset[str]) -> None:
         """End the connections of nodes whose namespace or address has changed."""
-        for number in [
-            stream_number for stream_number, stream in self._streams.items() if stream.node in names
-        ]:
+        affected_streams = [number for number, stream in self._streams.items() if stream.node in names]
+        for number in affected_streams:
             self.end(number, "reset")
 
     def close(self) -> None:
