@@ -3,7 +3,7 @@
 Such a driver class has a static method ``survey(network, folder=…)`` that maps each group name to the nodes
 matching the group's ``find``. It is read-only and needs no agent. A node keeps its name as long as the
 platform preserves its identity, as for a replaced StatefulSet pod. Each group is in natural name order
-(``sorted(…, key=by_name)``).
+(``sorted(…, key=natural_sort_key)``).
 
 The result becomes part of the scenario, so discovery is not repeated: the driver instance receives a network
 whose groups have these members.

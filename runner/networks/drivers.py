@@ -48,10 +48,10 @@ def _plugin_entry(name: str, entry: object) -> DriverEntry:
     if not isinstance(entry, DriverEntry):
         raise PluginError("it must be a runner.networks.drivers.DriverEntry")
     try:
-        _, keys = map(_import_object, entry)
+        _driver_class, keys_class = map(_import_object, entry)
     except Exception as error:
         raise PluginError(f"importing its classes raised {type(error).__name__}: {error}") from error
-    if not (isinstance(keys, type) and issubclass(keys, DriverKeys)):
+    if not (isinstance(keys_class, type) and issubclass(keys_class, DriverKeys)):
         raise PluginError(f"{entry.keys} must be a subclass of runner.networks.config.DriverKeys")
     return entry
 

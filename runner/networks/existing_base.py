@@ -201,8 +201,8 @@ class FoundDriver(abc.ABC):
 
     def log_of(self, name: str) -> Path | None:
         """Return the configured log file, or else the container log that the agent reported."""
-        text = group_of(self.network, name).log
-        return self._logs.get(name) if text is None else self._path(text, name)
+        configured_path = group_of(self.network, name).log
+        return self._logs.get(name) if configured_path is None else self._path(configured_path, name)
 
     def saved(self, name: str) -> Mapping[str, str]:
         """Return ``$run``. An existing network has no set-up steps that save other variables."""
@@ -210,8 +210,8 @@ class FoundDriver(abc.ABC):
 
     def data_of(self, name: str) -> Path | None:
         """Return the configured data directory, if any."""
-        text = group_of(self.network, name).data
-        return None if text is None else self._path(text, name)
+        configured_path = group_of(self.network, name).data
+        return None if configured_path is None else self._path(configured_path, name)
 
     @property
     def agent_pid(self) -> int:
@@ -287,12 +287,13 @@ class FoundDriver(abc.ABC):
         return transport.pipe()
 
     def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
-        """Have the agents find the nodes. Raises NetworkError."""
+        """Have the agents locate the nodes; return each node's location by name. Raises NetworkError."""
         try:
             reply: Mapping[str, Any] = self.link.request("attach", nodes=nodes, within_s=60)["nodes"]
             return reply
         except LinkError as error:
-            if error.kind in ("missing", "refused"):  # the description is at fault
+            # These kinds mean a problem with the scenario's nodes, not with the connection.
+            if error.kind in ("missing", "refused"):
                 raise Missing(str(error).removeprefix("attach: ")) from None
             raise self._unreached(error) from None
 

@@ -344,12 +344,15 @@ class LocalDriver:
                 continue
             node = next(member for member in self.nodes if member.name == group.members[0])
             spec = self._described(node, self._argv(node))
-            lookup = {"folder": spec["cwd"], "path": spec["env"]["PATH"]}
-            yield from fingerprints.of_command(group.name, spec["run"], **lookup)
+            folder = spec["cwd"]
+            yield from fingerprints.of_command(
+                group.name, spec["run"], folder=folder, path=spec["env"]["PATH"]
+            )
             for name, version in spec["versions"].items():
                 env = {**spec["env"], **version["env"]}
-                lookup["path"] = env["PATH"]
-                yield from fingerprints.of_command(group.name, version["run"], **lookup, version=name)
+                yield from fingerprints.of_command(
+                    group.name, version["run"], folder=folder, path=env["PATH"], version=name
+                )
 
     def _expanded_files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""
@@ -380,7 +383,7 @@ class LocalDriver:
         )
         if node.name in self._neighbours:
             peers = [other for other in devnet_nodes if other.name in self._neighbours[node.name]]
-        layer = group.options.get("layer")
+        layer_duration = group.options.get("layer")
         return {
             "name": node.name,
             "index": node.index,
@@ -390,7 +393,7 @@ class LocalDriver:
             "peers": {other.name: other.address for other in peers if other.name != node.name},
             "nodes": {other.name: {"address": other.address, "stake": other.stake} for other in devnet_nodes},
             "genesis": self.link.hello["wall_ns"] / 1e9,
-            "layer": layer.seconds() if layer is not None else 1.0,
+            "layer": layer_duration.seconds() if layer_duration is not None else 1.0,
             "version": group.version,
             "bugs": list(group.bugs),
             "bugs_path": str((self._base / group.bugs_path).resolve()) if group.bugs_path else None,

@@ -31,9 +31,9 @@ class LocalAgent:
 
 def local_agents() -> list[LocalAgent]:
     """Return the outermost processes of this user's local agents; of all users' agents for root."""
-    agent_processes: dict[int, tuple[int, int]] = {}
+    agent_processes: dict[int, tuple[int, int]] = {}  # PID → (parent PID, start time)
     for entry in Path("/proc").iterdir():
-        pid = int(entry.name) if entry.name.isdigit() else 0
+        pid = int(entry.name) if entry.name.isdigit() else 0  # no process has PID 0, so the entry is skipped
         if _is_local(_cmdline(pid)) and _may_signal(entry) and (stat := _stat(pid)) is not None:
             agent_processes[pid] = stat
     return [
@@ -44,7 +44,7 @@ def local_agents() -> list[LocalAgent]:
 
 
 def is_within(agent: LocalAgent, folder: Path) -> bool:
-    """Return whether an agent belongs to a run in this absolute folder, which then holds the agent's log."""
+    """Return whether an agent belongs to a run in this absolute folder, judging by its stderr (its log)."""
     try:
         return Path(f"/proc/{agent.pid}/fd/2").readlink().is_relative_to(folder)
     except OSError:
@@ -107,9 +107,9 @@ def _is_runner(pid: int) -> bool:
     if pid <= 1:
         return False
     arguments = _cmdline(pid).split(b"\0")
-    return b"python" in os.path.basename(arguments[0]) or any(
-        b"seatrial" in argument for argument in arguments[:2]
-    )
+    is_python = b"python" in os.path.basename(arguments[0])
+    program_and_script = arguments[:2]
+    return is_python or any(b"seatrial" in argument for argument in program_and_script)
 
 
 def _cmdline(pid: int) -> bytes:

@@ -53,16 +53,16 @@ def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
 
     Only bare names are included, because a path may refer to the output of a set-up step.
     """
-    commands = [step.run[0] for step in network.setup if step.run]
+    setup_programs = [step.run[0] for step in network.setup if step.run]
     # Any set-up command may install programs, so only the first one is certain to be needed already.
-    if commands:
-        starts = [(commands[0], "the first set-up step runs it")]
+    if setup_programs:
+        needed = [(setup_programs[0], "the first set-up step runs it")]
     else:
-        starts = [
+        needed = [
             (group.run[0], f"{group.members[0]} runs it")
             for group in network.groups
             if group.run and "PATH" not in group.env
         ]
-    for program, purpose in dict(starts).items():
+    for program, purpose in dict(needed).items():  # each program only once
         if "/" not in program and "$" not in program:
             yield program, purpose

@@ -124,6 +124,7 @@ def neighbours(topology: Topology, nodes: Sequence[NodeInfo], seed: int) -> Mapp
 def edge_list(peers: Mapping[str, Sequence[str]]) -> str:
     """Format the result of ``neighbours`` as an edge list that ``file`` accepts."""
     index = {name: position for position, name in enumerate(peers)}
+    # Write each edge once, with the earlier node first.
     return "".join(f"{peer} {node}\n" for node in peers for peer in peers[node] if index[peer] < index[node])
 
 

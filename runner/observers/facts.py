@@ -49,6 +49,7 @@ def is_optional(written: Any) -> bool:
 def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
     """Yield every JSON path in these fact definitions (fact name → definition)."""
     for definition in facts.values():
+        # A definition, or each value of a mapping such as ``{each, point}``, is a path or a list of paths.
         parts = definition.values() if isinstance(definition, Mapping) else (definition,)
         for part in parts:
             yield from part if isinstance(part, list | tuple) else (part,)
@@ -125,7 +126,7 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
         )
         points = sorted(
             (point for point in parsed if point is not None),
-            key=lambda point: int(point[0]),
+            key=lambda point: int(point[0]),  # by height
         )
         if points:
             extracted.facts[name], extracted.points[name] = points[-1], points

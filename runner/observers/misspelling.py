@@ -18,7 +18,8 @@ _MIN_EDITED_LENGTH = 5
 
 def family_of(name: str) -> str:
     """Return a metric name without the suffix that its type adds."""
-    return name.removesuffix(next((suffix for suffix in FAMILY_SUFFIXES if name.endswith(suffix)), ""))
+    type_suffix = next((suffix for suffix in FAMILY_SUFFIXES if name.endswith(suffix)), "")
+    return name.removesuffix(type_suffix)
 
 
 @lru_cache(maxsize=1024)
@@ -76,5 +77,6 @@ def _is_typo(first: str, second: str) -> bool:
     first_rest, second_rest = first[first_difference:], second[first_difference:]
     is_inserted_or_replaced = first_rest[1:] in (second_rest, second_rest[1:])
     is_omitted = first_rest == second_rest[1:]
-    is_transposed = first_rest[:2] == second_rest[1::-1] and first_rest[2:] == second_rest[2:]
+    swapped_pair = second_rest[:2][::-1]
+    is_transposed = first_rest[:2] == swapped_pair and first_rest[2:] == second_rest[2:]
     return is_inserted_or_replaced or is_omitted or is_transposed

@@ -43,12 +43,15 @@ def evaluate(expression: Node, document: Any, *, partial: bool = False) -> Any:
     """
     interpreter = _Interpreter(_OPTIONS)
     result = interpreter.visit(expression, document)
-    return None if interpreter.incomplete and isinstance(result, list) and not partial else result
+    is_incomplete_list = interpreter.incomplete and isinstance(result, list)
+    return None if is_incomplete_list and not partial else result
 
 
 def _truth(value: Any) -> bool | None:
     """Return a value's JMESPath truth, or None if the value is unknown."""
-    return None if value is None else value is not False and value not in ("", [], {})
+    if value is None:
+        return None
+    return value is not False and value not in ("", [], {})  # unlike in Python, 0 is true
 
 
 def _is_null(node: Node) -> bool:
@@ -130,8 +133,9 @@ class _Interpreter(TreeInterpreter):
     def visit_projection(self, node: Node, value: Any) -> Any:
         """Evaluate a projection. It is unknown, not empty, if the list has items but none has the field."""
         result = super().visit_projection(node, value)
-        no_item_has_it = result == [] and self.visit(node["children"][0], value)
-        return None if no_item_has_it else result
+        source = node["children"][0]  # the expression that gives the list
+        no_item_has_field = result == [] and self.visit(source, value)
+        return None if no_item_has_field else result
 
     def visit_filter_projection(self, node: Node, value: Any) -> Any:
         """Filter a list, and set ``incomplete`` if the condition is unknown for an item."""

@@ -52,7 +52,8 @@ def _parse_text(text: str, fractions: bool) -> Any:
         return number if abs(number) < MAX_NUMBER else text
     if _HEX.match(text):
         return int(text, 16)
-    return float(text) if fractions and len(text) <= 30 and _FRACTION.match(text) else text
+    is_short_decimal = fractions and len(text) <= 30 and _FRACTION.match(text)
+    return float(text) if is_short_decimal else text
 
 
 def parse_height(value: Any) -> int:
@@ -60,6 +61,7 @@ def parse_height(value: Any) -> int:
     number = to_scalar(value)
     if isinstance(number, float) and number.is_integer():
         number = int(number)
+    # ``to_scalar`` turns a list or mapping into its length, which is not a height.
     if isinstance(number, bool) or not isinstance(number, int) or isinstance(value, list | dict):
         raise InvalidValue(f"has an invalid height: {str(value)[:40]!r}")
     return number

@@ -31,16 +31,10 @@ def model_at(
         if not occurrence.fault.momentary and only in (None, occurrence.name):
             units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
             # If the effect does not depend on its start time, apply it once to all units together.
-            if occurrence.fault.undated and None not in units_by_start.values():
-                units_by_start = (
-                    {
-                        min(units_by_start): frozenset().union(
-                            *(span_units for span_units in units_by_start.values() if span_units)
-                        )
-                    }
-                    if units_by_start
-                    else {}
-                )
+            if occurrence.fault.undated and units_by_start and None not in units_by_start.values():
+                unit_sets = (span_units for span_units in units_by_start.values() if span_units)
+                all_units: frozenset[Unit] = frozenset().union(*unit_sets)
+                units_by_start = {min(units_by_start): all_units}
             for start_s, units in units_by_start.items():
                 model = occurrence.fault.effect(model, Hit(occurrence.chosen, start_s, units))
     return model
@@ -179,7 +173,11 @@ def honest_quorum(plan: Plan) -> bool:
 
 def twin_originals(plan: Plan) -> dict[str, str]:
     """Map each twin to the validator whose keys it has."""
-    return dict(pair for step in plan.scenario.timeline for pair in step.fault.twin_pairs(plan.nodes).items())
+    return {
+        twin: original
+        for step in plan.scenario.timeline
+        for twin, original in step.fault.twin_pairs(plan.nodes).items()
+    }
 
 
 def holds_quorum(stake: float, total: float, plan: Plan) -> bool:
@@ -192,6 +190,7 @@ def holds_quorum(stake: float, total: float, plan: Plan) -> bool:
 
 @lru_cache
 def _exceeds_fraction(stake: float, total: float, fraction: float) -> bool:
+    """Return whether ``stake > total * fraction``, using exact fractions to avoid float error at 2/3."""
     from fractions import Fraction
 
     return Fraction(str(stake)) > Fraction(str(total)) * Fraction(fraction).limit_denominator(1000)

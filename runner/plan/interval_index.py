@@ -24,7 +24,11 @@ class IntervalIndex(Generic[Item]):
     def add(self, first_s: float, last_s: float, item: Item) -> None:
         """Add an item. ``last_s`` may be infinite."""
         # The cell width is the next power of two above the item's length.
-        width = math.inf if last_s == math.inf else 2.0 ** math.frexp(last_s - first_s)[1]
+        if last_s == math.inf:
+            width = math.inf
+        else:
+            _, exponent = math.frexp(last_s - first_s)
+            width = 2.0**exponent
         cell = self._cells.setdefault(width, {}).setdefault(first_s // width, [])
         cell.append((self._count, first_s, last_s, item))
         self._count += 1

@@ -44,7 +44,7 @@ def make(
     except LinksError as error:
         raise PlanError([PlanProblem(f"links: {error}")]) from None
     empty_plan = Plan(scenario, tuple(nodes), seed, (), baseline_links=baseline, choices=dict(choices or {}))
-    plan, problems = _solve(empty_plan, {}, {})
+    plan, problems = _solve(empty_plan, facts={}, graphs={})
     problems += errors.plan_errors(plan)
     if problems:
         raise PlanError(sorted(problems, key=lambda problem: (problem.line, problem.step)))
@@ -62,9 +62,10 @@ def activate(
     """
     if step_name not in plan.open_steps:
         raise KeyError(step_name)
+    # For a later repeat, the decision is stored under the occurrence's name instead of the step's.
     name = plan.next_draws[step_name].name if step_name in plan.next_draws else step_name
     decided = replace(plan, activated={**plan.activated, name: spans.round_time(at_s)})
-    return again(decided, {name: facts or {}}, {name: graphs} if graphs else {})
+    return again(decided, facts={name: facts or {}}, graphs={name: graphs} if graphs else {})
 
 
 def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
@@ -294,9 +295,8 @@ def _start_time(step: Step, state: _PlannerState) -> float:
     # A step that follows an early heal cannot start before that heal was decided.
     if step.at.anchor == "end":
         occurrence_names = [occurrence.name for occurrence in state.index.by_name(step.at.name)]
-        at_s = max(
-            [at_s, *(state.plan.finished[name] for name in occurrence_names if name in state.plan.finished)]
-        )
+        heal_times = [state.plan.finished[name] for name in occurrence_names if name in state.plan.finished]
+        at_s = max([at_s, *heal_times])
     if at_s < 0:
         raise times.TimeError(f"'{step.at}' is {-at_s:g}s before the steady state")
     return at_s

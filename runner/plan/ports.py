@@ -33,6 +33,7 @@ def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
             [node for node in side if port not in ports.get(node, {})]
             for side in occurrence.chosen.sides.values()
         )
+        # Find a link whose two ends both lack the port.
         pair = next(((a, b) for a in first_side for b in second_side if a != b), None)
         if pair is not None:
             defined = ", ".join(sorted({name for node in pair for name in ports.get(node, {})})) or "none"
@@ -48,6 +49,7 @@ def blocked_link_counts(model: NetworkModel) -> Counter[str]:
     counts: Counter[str] = Counter()
     for (i, j), cut in cuts.items():
         # ``i`` and ``j`` index groups of nodes. Within one group, a node has no link to itself.
-        links = len(blocks[i]) * (len(blocks[j]) - (i == j))
+        peers_per_node = len(blocks[j]) - 1 if i == j else len(blocks[j])
+        links = len(blocks[i]) * peers_per_node
         counts[f"links without {', '.join(map(str, cut.ports))}"] += links
     return counts

@@ -11,7 +11,7 @@ from runner.plan.model import OccurrenceIndex
 class StepTargets(Mapping[str, tuple[str, ...]]):
     """The targets of other steps, by selector.
 
-    A step name resolves to its latest trial started by ``at_s``, or to its first if none has started.
+    A step name resolves to its latest occurrence started by ``at_s``, or to its first if none has started.
     """
 
     def __init__(
@@ -23,14 +23,17 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         self._at_s = at_s
 
     def __contains__(self, word: object) -> bool:
-        step = word.partition(".")[0] if isinstance(word, str) else self._requester
+        """Return whether a selector such as ``STEP.SIDE`` names a step other than the requesting one."""
+        if not isinstance(word, str):
+            return False
+        step, _, _ = word.partition(".")
         return step != self._requester and step in self._steps
 
     def __iter__(self) -> Iterator[str]:
         return (step for step in self._steps if step != self._requester)
 
     def __len__(self) -> int:
-        return len(self._steps) - (self._requester in self._steps)
+        return len(self._steps) - (1 if self._requester in self._steps else 0)
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
         """Resolve ``STEP``, ``STEP.N``, ``STEP.SIDE`` or ``STEP.N.SIDE``. Raises Undecided or ChoiceError."""

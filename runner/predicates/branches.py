@@ -51,7 +51,7 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     branches: dict[str, Branch] = {}
     unlinked: set[str] = set()
     for height in sorted(ledger.reports, reverse=True) if not_yet_reached else ():
-        # A node joins the search when the scan has come down to its tip.
+        # A node joins the search when the scan has come down to its tip, which is (height, hash).
         while not_yet_reached and tips[not_yet_reached[-1]][0] >= height:
             unlinked.add(not_yet_reached[-1])
             branches[not_yet_reached.pop()] = Branch()
@@ -109,7 +109,8 @@ def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: fl
     lowest_base = min(bases.values())
     longest_branch = max(ledger.tip[node][0] - base for node, base in bases.items())
     return {
-        node: Depth(0, max(0, min(longest_branch, tip[0] - lowest_base))) for node, tip in ledger.tip.items()
+        node: Depth(0, max(0, min(longest_branch, tip_height - lowest_base)))
+        for node, (tip_height, _) in ledger.tip.items()
     }
 
 
@@ -170,13 +171,13 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
         # Merge this block with all runs that share a reporter with it.
         linked = [earlier for earlier in runs if earlier.nodes & reporter_bits]
         runs = [earlier for earlier in runs if not earlier.nodes & reporter_bits]
-        run = _Run(reporter_bits, 1, height, height)
+        run = _Run(nodes=reporter_bits, blocks=1, first=height, last=height)
         for linked_run in linked:
             run = _Run(
-                run.nodes | linked_run.nodes,
-                run.blocks + linked_run.blocks,
-                min(run.first, linked_run.first),
-                height,
+                nodes=run.nodes | linked_run.nodes,
+                blocks=run.blocks + linked_run.blocks,
+                first=min(run.first, linked_run.first),
+                last=height,
             )
         if not runs and run.blocks > longest:
             break

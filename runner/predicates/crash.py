@@ -71,7 +71,8 @@ class NoCrash(NodePredicate, name="no_crash"):
 
 def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash of the node could have been missed, or None if there is none."""
-    index, until = view.memory.processes, view.now.t if view.until == inf else view.until
+    index = view.memory.processes
+    until = view.now.t if view.until == inf else view.until
     if node in index.ambiguous:
         text = f"is one of the containers of its pod ({index.ambiguous[node]}), but 'find' has no 'container'"
         return Gap(text, "name the node's container in 'find.container'")

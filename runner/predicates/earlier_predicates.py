@@ -41,6 +41,7 @@ _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, An
 @cache
 def uses_judge(cls: type[Predicate]) -> bool:
     """Return whether a class overrides ``judge`` instead of ``examine``. Custom checks came later."""
+    # The attributes of the most derived class that defines either method.
     nearest_definitions = next(vars(base) for base in cls.__mro__ if {"judge", "examine"} & vars(base).keys())
     return "examine" not in nearest_definitions and not issubclass(cls, NodeCheck | NetworkCheck)
 
@@ -121,7 +122,8 @@ def _evidence(
     if finding.nodes and isinstance(share, str) and _result(finding.nodes, share) is finding.answer:
         nodes = _outcomes(finding.nodes)
         for node in (nodes.keys() & gaps.keys()) | unobserved.keys():
-            if not (is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH):
+            violated_in_history = is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH
+            if not violated_in_history:
                 nodes[node] = gaps[node]
         return replace(evidence, nodes=nodes, share=share)
     if finding.answer is Answer.UNKNOWN:
@@ -216,7 +218,8 @@ class _EarlierView:
 
     @property
     def top_height(self) -> float | None:
-        return self._view.top_height[0]
+        height, _ = self._view.top_height
+        return height
 
     def every_s(self, fact: str) -> float | None:
         """Return the usual time between two rises of a fact, or None if it is unknown."""
@@ -230,20 +233,27 @@ class _EarlierView:
 
     def silence(self, name: str) -> str:
         """Describe why a node gave no response."""
-        return observations.no_response(self._view.node(name))[1]
+        _, description = observations.no_response(self._view.node(name))
+        return description
 
     def silent(self, name: str) -> Judged | None:
         """Return an unknown result for a node that does not respond, and None for one that does."""
         return None if self._view.node(name).answers else (Answer.UNKNOWN, self.silence(name))
 
     def lacks(self, name: str, fact: str) -> Judged:
-        return Answer.UNKNOWN, self._view.lacks(name, fact)[1]
+        """Return an unknown result for a node that does not report a fact."""
+        _, description = self._view.lacks(name, fact)
+        return Answer.UNKNOWN, description
 
     def untold(self, fact: str, name: str) -> Judged | None:
         """Return an unknown result if a node's history of the fact has a gap in the window, else None."""
         gap = observations.incomplete_history(self._view, name, fact)
-        return (Answer.UNKNOWN, gap[1]) if gap else None
+        if not gap:
+            return None
+        _, description = gap
+        return Answer.UNKNOWN, description
 
     def each(self, targets: Targets, share: str, judge: Callable[[str], Judged], **rest: Any) -> Finding:
         """Judge each running target that responds, and combine the results under ``share``."""
-        return over_nodes({n: self.silent(n) or judge(n) for n in self._view.judged(targets)}, share, **rest)
+        results = {node: self.silent(node) or judge(node) for node in self._view.judged(targets)}
+        return over_nodes(results, share, **rest)

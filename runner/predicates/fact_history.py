@@ -77,8 +77,10 @@ class Replies:
 
     def around(self, t: float) -> tuple[Reply | None, Reply | None]:
         """Return the latest reply at ``t`` and the next reply; each is None if there is none."""
-        i = bisect_right(self.entries, t, key=lambda reply: reply.t)
-        return self.entries[i - 1] if i else None, self.entries[i] if i < len(self.entries) else None
+        next_index = bisect_right(self.entries, t, key=lambda reply: reply.t)
+        latest = self.entries[next_index - 1] if next_index else None
+        following = self.entries[next_index] if next_index < len(self.entries) else None
+        return latest, following
 
 
 class HistoryNotRetained(LookupError):
@@ -200,7 +202,8 @@ class FactHistory:
             self._record_points(t, group)
             # The height of a chain tip is also recorded as a number.
             if group.tip:
-                key = group.name, group.tip[0]
+                tip_height = group.tip[0]
+                key = group.name, tip_height
                 numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
         decreases = [
             (node, fact, f"fell from {previous:g} to {number:g}")
@@ -265,10 +268,8 @@ class FactHistory:
         Only a value from a regular sample (``sampled``) updates the fact's block interval estimate.
         """
         if fact not in self._columns:
-            self._columns[fact], self.interval_estimators[fact] = (
-                Column(),
-                IntervalEstimator(disturbed=t > self.first_fault),
-            )
+            self._columns[fact] = Column()
+            self.interval_estimators[fact] = IntervalEstimator(disturbed=t > self.first_fault)
         estimator = self.interval_estimators[fact]
         if sampled and (estimator.top is None or value > estimator.top):
             estimator.record(t, value)
@@ -284,9 +285,8 @@ class FactHistory:
             self.reorgs.record(t, group.nodes, points, group.tip)
         for node, replaced in self.ledgers[fact].record_all(t, group.nodes, points, group.tip):
             for height, old, new in replaced:
-                self._record_decrease(
-                    t, node, fact, f"replaced {old[:8]} by {new[:8]} at height {height}", True
-                )
+                text = f"replaced {old[:8]} by {new[:8]} at height {height}"
+                self._record_decrease(t, node, fact, text, is_replacement=True)
 
     def _record_decrease(
         self, t: float, node: str, fact: str, text: str, is_replacement: bool = False

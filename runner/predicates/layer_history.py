@@ -53,7 +53,8 @@ class LayerHistory(FactHistory):
 
     def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
         """Record the changes at the layer's nodes."""
-        super().record(t, [change for change in changes if change[0] in self._nodes], sampled=sampled)
+        own_changes = [(node, facts, points) for node, facts, points in changes if node in self._nodes]
+        super().record(t, own_changes, sampled=sampled)
 
     def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
         """Record the blocks that were read again, if the node belongs to the layer."""

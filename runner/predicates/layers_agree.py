@@ -51,10 +51,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         nodes: dict[str, NodeEvidence] = {}
         targets_with_partners = view.roster.participants.whole(view.targets(self))
         for clients in view.roster.participants.split(targets_with_partners):
-            beacons, executions = (
-                [client for client in clients if layers.of(client).provides(fact)]
-                for fact in (PARENT, BEACON_PARENT)
-            )
+            beacons = [client for client in clients if layers.of(client).provides(PARENT)]
+            executions = [client for client in clients if layers.of(client).provides(BEACON_PARENT)]
             if not beacons or not executions:
                 text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
                 nodes |= dict.fromkeys(filter(view.is_running, clients), (Observed.GAP, text))
@@ -83,7 +81,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
                 )
         beacon_parent = canonical(str(view.fact(execution, BEACON_PARENT)))
         chains = SlotChains(view.of_layer(beacon).memory)
-        blocks = [link.block for link in islice(chains.walk(beacon, 0), self.lag + 1)]
+        # The beacon node's head, and up to ``lag`` blocks below it.
+        blocks = [link.block for link in islice(chains.walk(beacon, lowest=0), self.lag + 1)]
         # Matching the root of the beacon head means that the execution client is one block ahead. Matching a
         # block's parent means that it is at that block.
         if blocks and beacon_parent in (blocks[0].root, *(block.parent for block in blocks)):

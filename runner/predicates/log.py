@@ -113,10 +113,11 @@ class Log(NodePredicate, name="log", short="text"):
             size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
             coverage.append(Coverage("log bytes read in the run", size, minimum=0))
         without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
+        _, earliest_match_text = min(matches) if matches else (inf, "")
         return Evidence(
             nodes=nodes,
             share=self.share,
-            summary=min(matches)[1] if matches else "",
+            summary=earliest_match_text,
             coverage=tuple(coverage),
             remedy=gaps[0].remedy if gaps else "",
             caveats=()

@@ -45,11 +45,11 @@ def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
     by_node: dict[str, NodeEvidence] = {}
     for fact in (source_of(view, name) for name in facts):
         for node, polls in visibility.polls.get(fact, {}).items():
-            # A poll is (request time, arrival time).
-            text = f"was last polled for {fact} at {view.at(polls[-1][0])}"
+            last_requested_at, _ = polls[-1]
+            text = f"was last polled for {fact} at {view.at(last_requested_at)}"
             if view.now.t > visibility.due(node, fact) + view.sample_s:
                 by_node[node] = Observed.GAP, text
-            elif polls[-1][0] < view.span_start and view.phase != "before":  # no fault precedes 'before'
+            elif last_requested_at < view.span_start and view.phase != "before":  # no fault precedes 'before'
                 by_node[node] = Observed.PENDING, f"{text}, before the window opened"
     return by_node
 
@@ -77,7 +77,10 @@ def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> fl
 def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
     """Return the times in the window, longer than the resolution, in which a running node was unobserved."""
     spans = view.memory.visibility.interruptions(node, fact)
-    if not spans or spans[-1][1] <= view.since:
+    if not spans:
+        return []
+    _, last_resumed = spans[-1]
+    if last_resumed <= view.since:
         return []
     return [
         (start, end)
@@ -133,7 +136,7 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
     # The gaps are excused if together they fit into that fraction of the window so far.
     if not gaps or sum(end - start for start, end in gaps) <= view.missing * (view.now.t - view.since):
         return None
-    start, end = max(gaps, key=lambda gap: gap[1] - gap[0])
+    start, end = max(gaps, key=lambda gap: gap[1] - gap[0])  # the longest gap
     if end >= view.now.t:
         return Observed.GAP, f"has not reported {fact} since {view.at(start)}"
     return Observed.GAP, f"did not report {fact} from {view.at(start)} to {view.at(end)}"

@@ -109,6 +109,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         height = view.memory.number(self.fact, node, view.begun)
         if height is not None:
             return height
+        # A wipe resets the series that ``number`` reads. ``values`` spans wipes, and begins with the last
+        # value up to the given time, if there is one.
         last_report = view.memory.values(self.fact, node, view.begun)[:1]
         return next(
             (float(value) for t, value in last_report if t <= view.begun and not isinstance(value, str)), None
@@ -120,9 +122,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         Otherwise return None. ``fault_times`` has the starts of the faults in order, and ``view.begun`` is
         the last of them.
         """
-        node_height, height_before = (
-            view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun)
-        )
+        node_height = view.memory.number(self.fact, node, view.now.t)
+        height_before = view.memory.number(self.fact, node, view.begun)
         if node_height is None:
             return view.lacks(node, self.fact)
         if (

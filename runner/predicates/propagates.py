@@ -154,7 +154,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         deadline = message.latest + latency_s
         for node in receivers:
             arrival = message.arrivals.get(node)
-            if arrival is None or arrival[0] > deadline:
+            if arrival is None or arrival[0] > deadline:  # even its earliest possible time is too late
                 # A late or missing line proves a delay only if the log is complete up to the deadline.
                 if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
                     late_nodes.append(node)

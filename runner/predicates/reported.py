@@ -44,7 +44,8 @@ def current_graph(view: View, graph: str) -> ReportedGraph:
     outdated = observations.outdated(view, (list_fact(graph),))
     if outdated.keys().isdisjoint(reported.lists):
         return reported
-    return replace(reported, lists={n: peers for n, peers in reported.lists.items() if n not in outdated})
+    current_lists = {node: peers for node, peers in reported.lists.items() if node not in outdated}
+    return replace(reported, lists=current_lists)
 
 
 def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) -> Evidence:
@@ -117,7 +118,7 @@ def within_coverage(
             return evidence
         return Evidence(nodes={node: missing.get(node, gap) for node in targets}, remedy=REMEDY)
     nodes = {
-        node: missing.get(node) or (outcome if known_edges_suffice or outcome[0] is stable else gap)
-        for node, outcome in evidence.nodes.items()
+        node: missing.get(node) or ((outcome, text) if known_edges_suffice or outcome is stable else gap)
+        for node, (outcome, text) in evidence.nodes.items()
     }
     return replace(evidence, nodes=nodes, remedy=REMEDY, distance=None, mismatch="")

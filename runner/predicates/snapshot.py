@@ -67,7 +67,10 @@ class ReportedGraph:
     def is_mutual(self) -> bool:
         """Whether some nodes with a list are peers, and all such peers list each other."""
         lists = self.lists
-        return {a in lists[b] for a, peers in lists.items() for b in peers if b in lists} == {True}
+        listed_back = {
+            node in lists[peer] for node, peers in lists.items() for peer in peers if peer in lists
+        }
+        return listed_back == {True}  # the set is empty if no two nodes with a list are peers
 
 
 @dataclass(frozen=True)

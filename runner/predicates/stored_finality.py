@@ -13,8 +13,7 @@ if TYPE_CHECKING:
 
 
 def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float) -> bool:
-    """Return whether a node restarted after ``since``, and at ``t`` still had its last stored finalized
-    block.
+    """Return whether a node restarted after ``since``, and lost no stored finalized block by ``t``.
 
     A beacon node stores its finality later than it reports it, so a restart may lose the latest step. This
     applies only to a fact such as ``finalized_slot``. A block of it counts as stored if the node had also
@@ -29,6 +28,7 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     if blocks is None or checkpoints is None:
         return False
     reports = (report for hashes in checkpoints.reports.values() for report in hashes.items())
+    # The default ``t`` is never before the restart, so it excludes hashes that the node did not report.
     stored_hashes = {root for root, reporters in reports if reporters.get(node, t) < restarts[-1]}
     stored_height = max(
         (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),

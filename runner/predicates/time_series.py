@@ -36,7 +36,8 @@ class Series(Generic[Value]):
 
     def first(self, since: float) -> tuple[float, Value] | None:
         """Return (time, value) for the first known value at ``since`` or later."""
-        for i in range(max(0, bisect_right(self.times, since) - 1), len(self.times)):
+        index_at_since = max(0, bisect_right(self.times, since) - 1)
+        for i in range(index_at_since, len(self.times)):
             if (value := self.values[i]) is not None:
                 return max(self.times[i], since), value
         return None
@@ -79,6 +80,7 @@ class Column:
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
         """Append a value to the nodes' series, first copying any series that other nodes share too."""
+        # Group the nodes by the series object that they share; None stands for nodes without a series.
         series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
         if len(series_by_id) == 1:
             groups = [(next(iter(series_by_id.values())), nodes)]

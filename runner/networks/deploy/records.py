@@ -56,9 +56,10 @@ class DeploymentRecord:
             raise NetworkError(f"cannot write {self._path}: {error.strerror}; {remedy}") from None
 
     def remove_deployment(self) -> list[str]:
-        """Remove the deployment and the record. After a failure, describe it and keep the record."""
-        with self._file:
-            return [f"{text}; retry with 'seatrial heal'" for text in _remove(self._path, self._content).left]
+        """Remove the deployment and its record. On failure, keep the record and return the error messages."""
+        with self._file:  # closing the file releases the record's lock
+            result = _remove(self._path, self._content)
+            return [f"{leftover}; retry with 'seatrial heal'" for leftover in result.left]
 
     def release(self) -> None:
         """Leave the deployment running until ``seatrial heal`` removes it."""

@@ -53,14 +53,15 @@ class DeployedSetup(SetupRunner):
     ) -> Mapping[str, Any]:
         """Run a set-up command once for the node ``name``, or on the runner's machine if that is None.
 
-        Its stderr is appended to ``log``, or its stdout if it failed without any stderr.
+        Return its exit code (``code``) and stdout (``out``). Its stderr is appended to ``log``, or its stdout
+        if it failed without any stderr.
         """
         if name is None:
-            code, stdout, err = run_tool(
+            code, stdout, stderr = run_tool(
                 argv, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile
             )
         else:
-            code, stdout, err = self._backend.execute(name, argv, within_s, meanwhile)
+            code, stdout, stderr = self._backend.execute(name, argv, within_s, meanwhile)
         with log.open("a", encoding="utf-8") as file:
-            file.write(err or (stdout if code else ""))
+            file.write(stderr or (stdout if code else ""))
         return {"code": code, "out": stdout}

@@ -19,7 +19,9 @@ RETRY_S = 0.2
 
 
 def wait_for_turn(resources: Sequence[str], out: Path, report: Report, meanwhile: Meanwhile) -> ExitStack:
-    """Lock a deployment's exclusive resources; close the result after its removal. Raises OSError.
+    """Wait for and lock a deployment's exclusive resources. Raises OSError.
+
+    Return a stack that holds the locks; close it once the deployment has been removed.
 
     The output folder ``out`` is locked too, because the subnets of one gate's scenarios may overlap.
     """

@@ -14,7 +14,7 @@ _REFERENCE = re.compile(rf"\$(\$|{VARIABLE}(?![a-z0-9_]))")
 
 
 def expand(value: Any, name: str, *, dollar: str = "$$") -> Any:
-    """Expand ``$deployment`` in all strings of a value, and replace ``$$`` by ``dollar``."""
+    """Return a copy of a value with ``$deployment`` replaced by ``name``, and ``$$`` by ``dollar``."""
     if isinstance(value, str):
         return _REFERENCE.sub(lambda match: dollar if match[1] == "$" else name, value)
     if isinstance(value, Mapping):

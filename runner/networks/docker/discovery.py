@@ -111,7 +111,7 @@ def node_name(container: str, project: str | None) -> str:
 def matches(container: Container, find: Mapping[str, object]) -> bool:
     """Return whether a container matches a group's selector."""
     if container.labels.get(ONE_OFF) == "True" or HOOK in container.labels:
-        return False  # from 'docker compose run', or for a hook
+        return False  # a container of 'docker compose run' or of a service's hook is never a node
     labels, name = find.get("labels"), find.get("name")
     if "service" in find:
         return container.labels.get(SERVICE) == find["service"]
@@ -127,6 +127,7 @@ def _no_match_message(group: Group, scope: str | None, containers: Sequence[Cont
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
     selectors = [f"{method} '{text}'" for method, text in group.find.items() if method != "labels"]
     in_scope = f" in {scope}" if scope else ""
+    # List services if the group selects by service, and otherwise container names.
     available = sorted(
         {
             container.labels.get(SERVICE, container.name) if "service" in group.find else container.name

@@ -123,7 +123,8 @@ class DockerDriver(FoundDriver):
         """
         groups = discovery.discover(self._engine, self.network)
         containers = {name: container for nodes in groups.values() for name, container in nodes.items()}
-        if changed := sorted(containers.keys() ^ {node.name for node in self.nodes}):
+        planned_names = {node.name for node in self.nodes}
+        if changed := sorted(containers.keys() ^ planned_names):
             listing = ", ".join(f"{name} is {'new' if name in containers else 'gone'}" for name in changed)
             raise Missing(f"the containers have changed since the run was planned: {listing}")
         self._containers = containers

@@ -22,7 +22,7 @@ _TCP_PORT = re.compile(r"([a-z][a-z0-9_-]*):([0-9]{1,5})/TCP(?:/.*)?")
 
 
 def services(engine: DockerEngine, enclave: str) -> list[Container]:
-    """Return the containers of an enclave's services, labelled as their package wrote it.
+    """Return the containers of an enclave's services, with their port labels and unprefixed custom labels.
 
     Raises Missing if the enclave has none, and NetworkError.
     """

@@ -47,9 +47,8 @@ def to_host_name(text: str) -> str:
 
 def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
     """Compile patterns into one regex for ``fullmatch``; ``*`` is the only wildcard."""
-    return re.compile(
-        "|".join(".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns), re.DOTALL
-    )
+    regexes = (".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns)
+    return re.compile("|".join(regexes), re.DOTALL)
 
 
 def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[Host]:
@@ -81,8 +80,9 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
         )
     by_name: dict[str, Machine] = {}
     for machine in chosen:
-        if (other := by_name.setdefault(machine.name, machine)) is not machine:
-            text = f"two machines are named '{machine.name}', {other.source} and {machine.source}"
+        first_with_name = by_name.setdefault(machine.name, machine)
+        if first_with_name is not machine:
+            text = f"two machines are named '{machine.name}', {first_with_name.source} and {machine.source}"
             raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
         if not machine.address:
             raise InventoryError(f"{machine.source} has no address ({machine.no_address_reason})")

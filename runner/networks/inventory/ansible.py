@@ -134,7 +134,8 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
         if section_kind == "children":
             group.children.append(member)
             continue
-        host_variables = dict(assignment.partition("=")[::2] for assignment in assignments)  # (key, value)
+        split_assignments = (assignment.partition("=") for assignment in assignments)
+        host_variables = {variable: setting for variable, _, setting in split_assignments}
         inventory.add_hosts(group, member, host_variables)
 
 
@@ -174,15 +175,16 @@ class _Inventory:
 
     def add_hosts(self, group: Group, pattern: str, variables: Mapping[str, Any]) -> None:
         """Add the hosts of a pattern. A port in the pattern counts only where a host first appears."""
-        port = {}
+        port_variable = {}
+        # An overlong pattern is not searched for a port; ``_expand`` rejects it.
         if len(pattern) <= _MAX_PATTERN and (match := _WITH_PORT.fullmatch(pattern)):
             pattern = match["ipv6"] or match["name"]
-            port = {"ansible_port": match["ipv6_port"] or match["port"]}
+            port_variable = {"ansible_port": match["ipv6_port"] or match["port"]}
         for host in self._expand(pattern):
             if host.count(":") == 1:  # a valid port was removed above, and an IPv6 address has more colons
                 raise InventoryError(f"host '{host}': '{host.partition(':')[2]}' is not a valid port")
             group.hosts.append(host)
-            self.host_variables.setdefault(host, dict(port)).update(variables)
+            self.host_variables.setdefault(host, dict(port_variable)).update(variables)
         if len(self.host_variables) > MAX_HOSTS:
             raise UnsafeInventory(f"its {len(self.host_variables):,} hosts exceed the limit of {MAX_HOSTS:,}")
 
@@ -215,6 +217,7 @@ class _Inventory:
 def _expand_range(match: re.Match[str]) -> Iterable[str]:
     """Expand a range such as ``[01:20]``, ``[1:9:2]`` or ``[a:f]``. Raises InventoryError."""
     first, last, step = match[1] or "0", match[2], int(match[3] or 1)
+    # A step of 0 falls through to the error.
     if step and first.isdecimal() and last.isdecimal():
         width = len(first) if first.startswith("0") else 0  # a leading zero asks for padding
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))

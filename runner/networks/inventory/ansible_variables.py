@@ -59,6 +59,7 @@ def resolve_hosts(
             for group_name in _with_ancestors(direct_groups, parents)
             if group_name not in (ALL, UNGROUPED)
         ]
+        # The host's groups, from the lowest precedence to the highest.
         precedence = [ALL, *(sorted(host_groups, key=rank.__getitem__) or [UNGROUPED])]
         # Later layers of variables override earlier ones.
         layers = [
@@ -86,7 +87,8 @@ def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dic
         priority = str(groups[name].variables.get("ansible_group_priority", 1))
         if not priority.removeprefix("-").isdecimal():
             raise InventoryError(f"group '{name}': 'ansible_group_priority' must be an integer")
-        depth = 1 + max((ranks[parent][0] for parent in parents[name] if parent != ALL), default=0)
+        parent_ranks = (ranks[parent] for parent in parents[name] if parent != ALL)
+        depth = 1 + max((parent_depth for parent_depth, _, _ in parent_ranks), default=0)
         ranks[name] = depth, int(priority), name
     return ranks
 

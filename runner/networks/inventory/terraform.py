@@ -102,20 +102,23 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
 
     The instance's own ``public_ip`` may be stale, and AWS may have reassigned it.
     """
-    # Elastic IP → the ID of the instance that it is attached to.
-    attached = {
+    # The ID of the instance that each Elastic IP is attached to.
+    instance_by_ip = {
         address: resource.values[attribute]
         for kind, attribute in _ELASTIC_ADDRESSES.items()
         for resource in state
         if resource.kind == kind and resource.values.get(attribute)
         for address in _strings_at(resource.values, "public_ip")
     }
-    by_instance = {instance: address for address, instance in attached.items()}
+    ip_by_instance = {instance: address for address, instance in instance_by_ip.items()}
     for resource in selected:
         instance = str(resource.values.get("spot_instance_id") or resource.values.get("id"))
         # Keep a ``public_ip`` that is already one of the instance's Elastic IPs.
-        if instance in by_instance and attached.get(resource.values.get("public_ip", "")) != instance:
-            yield replace(resource, values={**resource.values, "public_ip": by_instance[instance]})
+        if (
+            instance in ip_by_instance
+            and instance_by_ip.get(resource.values.get("public_ip", "")) != instance
+        ):
+            yield replace(resource, values={**resource.values, "public_ip": ip_by_instance[instance]})
         else:
             yield resource
 

@@ -239,12 +239,13 @@ class AgentPods:
         while waiting:
             if self._removed:
                 raise NetworkError("the run ended while an agent was being deployed")
-            items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
+            pods, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
             host_by_job = {name: host for host, name in self._jobs.items()}
             pods_by_host = {
-                host_by_job.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items
+                host_by_job.get(pod["metadata"]["ownerReferences"][0]["name"]): pod for pod in pods
             }
-            scheduled = {host: item for host, item in pods_by_host.items() if host is not None}
+            # The pod of a Job that has since been replaced maps to no host.
+            scheduled = {host: pod for host, pod in pods_by_host.items() if host is not None}
             for host in waiting & scheduled.keys():
                 if _is_out_of_resources(scheduled[host]):
                     self._recreate_without_cpu_request(host)

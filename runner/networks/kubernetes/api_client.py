@@ -230,7 +230,7 @@ class Cluster:
             parameters.append(("container", container))
         query = urlencode([*parameters, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
-        url = "ws" + self._config.host.removeprefix("http") + path
+        url = "ws" + self._config.host.removeprefix("http") + path  # http → ws, https → wss
         backoff = Backoff(reads=False)
         while True:
             self.requests += 1
@@ -369,8 +369,9 @@ class Cluster:
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason
         # Prefer the OS's own text, then the last part of the message, then the exception's type.
-        is_plain = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
-        detail = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
+        is_os_error = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
+        os_text = reason.strerror if is_os_error else None
+        detail = os_text or str(reason).rpartition(": ")[2] or type(reason).__name__
         return Unreachable(
             f"cannot reach the API server at {self._config.host} "
             f"(context '{self.context}'): {strip_errno(detail)}"

@@ -123,7 +123,8 @@ class ChaosMesh:
             while not self._ended:
                 if self._is_due():
                     return self._scheduled.pop(0)
-                self._changed.wait(self._scheduled[0]["at"] - time.monotonic() if self._scheduled else None)
+                timeout_s = self._scheduled[0]["at"] - time.monotonic() if self._scheduled else None
+                self._changed.wait(timeout_s)
         return None
 
     def _is_due(self) -> bool:

@@ -133,10 +133,9 @@ class ContainerFailures:
         failure = conditions.get("Failed") or conditions.get("FailureTarget")
         if uid in self._finished_jobs or self._teardown.has_begun:
             return
-        name = item["spec"]["template"]["spec"]["containers"][0]["name"]
-        job = Container(
-            name, kind="job", instance=uid, owner=_SCHEDULE_SUFFIX.sub("", item["metadata"]["name"])
-        )
+        first_container_name = item["spec"]["template"]["spec"]["containers"][0]["name"]
+        owner = _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"])  # the Job's name, or its CronJob's
+        job = Container(first_container_name, kind="job", instance=uid, owner=owner)
         self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
@@ -233,11 +232,12 @@ class ContainerFailures:
     def _non_node_containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
         """Yield each container that is not known to be a node, with its specification and its status."""
         pod = pods.read(item)
-        job = _job_uid(item)
+        job_uid = _job_uid(item)
         status = item.get("status", {})
         group = self._group_of(pod)
         node_container_name = node_container.identify(group, pod) if group else None
-        owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload_name
+        _, controller_name = pod.workload
+        owner = _SCHEDULE_SUFFIX.sub("", controller_name) if job_uid else pod.workload_name
         statuses = {
             container_status["name"]: container_status
             for key in ("initContainerStatuses", "containerStatuses")
@@ -251,9 +251,10 @@ class ContainerFailures:
                 kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
             # A pod that is not always restarted, and has no node, runs a task.
             elif not pod.comes_back and group is None:
-                kind = "job" if job else "one_shot"
+                kind = "job" if job_uid else "one_shot"
             if name != node_container_name:
-                yield Container(name, kind, job or pod.name, owner), spec, statuses.get(name, {})
+                container = Container(name, kind, instance=job_uid or pod.name, owner=owner)
+                yield container, spec, statuses.get(name, {})
 
     def _examine_exits(self, item: Json, container: Container, status: Json, history: _History) -> None:
         """Record the failures among a container's new exits, except those that Seatrial caused.
@@ -264,24 +265,26 @@ class ContainerFailures:
         current_exit = status.get("state", {}).get("terminated")
         new_exits = _new_exits(status, history)
         history.seen |= set(map(_container_id, new_exits))
-        exit_count = pods.exits_of(status)[0] if new_exits else history.exits
+        exit_count = history.exits
+        if new_exits:
+            exit_count, _ = pods.exits_of(status)
         skipped = exit_count - history.exits - len(new_exits)  # the exits that no status has shown
         history.exits = max(exit_count, history.exits)
-        is_restarted = container.kind not in TASKS and _always_restarts(item, container)
+        must_keep_running = container.kind not in TASKS and _always_restarts(item, container)
         is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
         # Exits during the teardown or during a pod's regular shutdown are no failures.
         failures = [
             record
             for record in new_exits
-            if (record["exitCode"] or is_restarted)  # many programs exit with 0 when a probe stops them
+            if (record["exitCode"] or must_keep_running)  # many programs exit with 0 when a probe stops them
             and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
             and not _was_shut_down(item, container, record, record is current_exit)
         ]
-        key = item["metadata"]["uid"], container.name
+        pod_and_container = item["metadata"]["uid"], container.name
         # In a node's pod, wait for the agents' reports of the containers that faults have signalled.
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
-        stopped_by_seatrial = self._signalled[key] | history.stopped
+        stopped_by_seatrial = self._signalled[pod_and_container] | history.stopped
         # Instances that a fault or an upgrade stopped, and that no status has shown, explain skipped exits.
         explained_skips = len(stopped_by_seatrial - history.seen - {_container_id(status)})
         if skipped > explained_skips and not self._teardown.has_begun:
@@ -300,7 +303,7 @@ class ContainerFailures:
                 record["exitCode"],
                 self._exit_cause(item, container, record, record is current_exit),
             )
-        stopped_by_kubelet = history.stopped - self._signalled[key]
+        stopped_by_kubelet = history.stopped - self._signalled[pod_and_container]
         if {_container_id(record) for record in new_exits} & stopped_by_kubelet:
             history.outdated = None  # the kubelet stops only one instance for each upgrade
         has_succeeded = new_exits and not new_exits[-1]["exitCode"] and not self._teardown.has_begun
@@ -325,7 +328,8 @@ class ContainerFailures:
         # The output is fetched only for a container's first failure, and never for an OOM kill.
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
             return str(record.get("reason", ""))
-        return record.get("message") or self._output(item["metadata"]["name"], container.name, not is_current)
+        is_previous = not is_current
+        return record.get("message") or self._output(item["metadata"]["name"], container.name, is_previous)
 
     def _disruption_cause(self, item: Json) -> str:
         """Describe why the cluster evicted, preempted, rejected or timed out a pod, if it did."""
@@ -349,6 +353,7 @@ class ContainerFailures:
         too.
         """
         self._failed[container.instance].add(container)
+        # True if its Job has completed, False if that has failed, and None if there is no Job result.
         has_completed = self._finished_jobs.get(container.instance)
         may_retry = container.kind in TASKS and has_completed is None
         self._ledger.failed(container, code=code, text=text, may_retry=may_retry)
@@ -400,7 +405,8 @@ def _fails_its_probe(spec: Json, status: Json) -> bool:
 def _always_restarts(item: Json, container: Container) -> bool:
     """Check whether the kubelet restarts a long-running container also after an exit with code 0."""
     spec = next(candidate for candidate in pods.containers_of(item) if candidate["name"] == container.name)
-    return bool(spec.get("restartPolicy", item["spec"].get("restartPolicy", "Always")) == "Always")
+    pod_policy = item["spec"].get("restartPolicy", "Always")
+    return bool(spec.get("restartPolicy", pod_policy) == "Always")
 
 
 def _has_succeeded(status: Json) -> bool:

@@ -46,10 +46,10 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         cluster = Cluster(str(place.get("context", "")) if place else current_context())
         version, _ = cluster.about()
         denied = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
-        for_helm: list[str] = []
+        denied_for_helm: list[str] = []
         if deploys:
             denied += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism)
-            for_helm += rbac.missing_for_helm(cluster, agent_namespace(place))
+            denied_for_helm += rbac.missing_for_helm(cluster, agent_namespace(place))
     except NetworkError as error:
         yield Capability("cluster", ok=False, needed=True, detail=str(error))
         return
@@ -68,5 +68,7 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         remedy=remedy,
     )
     if deploys:
-        detail = "; ".join(for_helm[:3]) or "the RBAC permissions for 'deploy.helm' are granted"
-        yield Capability("Helm permissions", ok=not for_helm, needed=False, detail=detail, remedy=remedy)
+        detail = "; ".join(denied_for_helm[:3]) or "the RBAC permissions for 'deploy.helm' are granted"
+        yield Capability(
+            "Helm permissions", ok=not denied_for_helm, needed=False, detail=detail, remedy=remedy
+        )

@@ -72,7 +72,8 @@ def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
 
 def _replace_backed_off_pods(cluster: Cluster, namespace: str) -> Iterator[str]:
     """Report pods in CrashLoopBackOff after kills, replacing those that have no data to lose."""
-    for pod in map(pods.read, cluster.list(PODS, namespace)[0]):
+    items, _ = cluster.list(PODS, namespace)
+    for pod in map(pods.read, items):
         if pod.awaits_restart and pod.is_replaceable and not pod.keeps_data:
             cluster.renew(pod.name, namespace)
             yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload_kind} replaces it"

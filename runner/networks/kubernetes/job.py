@@ -147,9 +147,10 @@ class RunnerJob:
 
         A terminating pod is still ``Running``, but is skipped.
         """
+        all_pods, _ = self.cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")
         pods = [
             pod
-            for pod in self.cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")[0]
+            for pod in all_pods
             if "deletionTimestamp" not in pod["metadata"]
             and (self._index is None or pod["metadata"].get("annotations", {}).get(INDEX) == str(self._index))
         ]
@@ -197,8 +198,9 @@ def _pod(template: Json, container: Json, service_account: str) -> Json:
     spec = {"serviceAccountName": service_account, "terminationGracePeriodSeconds": HEAL_WITHIN_S}
     spec |= template.get("spec", {})
     (user_container,) = template.get("spec", {}).get("containers", [{}])
-    runner = merged({"resources": {"requests": {"cpu": "250m"}}, **user_container}, container)
+    default_resources = {"resources": {"requests": {"cpu": "250m"}}}
+    runner_container = merged({**default_resources, **user_container}, container)
     return {
         "metadata": merged(template.get("metadata"), {"labels": LABELS}),
-        "spec": {**spec, "restartPolicy": "Never", "containers": [runner]},
+        "spec": {**spec, "restartPolicy": "Never", "containers": [runner_container]},
     }

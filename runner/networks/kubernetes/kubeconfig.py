@@ -149,8 +149,9 @@ def _entries_by_name(kind: str) -> dict[str, Any]:
 
 def _contexts() -> tuple[list[str], str]:
     """Return all context names, and the current context or an empty string."""
-    current = (str(document.get("current-context") or "") for document in _files().values())
-    return sorted(_entries_by_name("contexts")), next(filter(None, current), "")
+    # The first file that sets ``current-context`` wins.
+    current_by_file = (str(document.get("current-context") or "") for document in _files().values())
+    return sorted(_entries_by_name("contexts")), next(filter(None, current_by_file), "")
 
 
 def _reject_impersonation(context: str) -> None:
@@ -159,7 +160,9 @@ def _reject_impersonation(context: str) -> None:
     The Python client ignores these keys, so the run would have the permissions of the authenticated user,
     often an administrator.
     """
-    user = _entries_by_name("users").get(str(_entries_by_name("contexts")[context].get("user")), {})
+    users = _entries_by_name("users")
+    user_name = str(_entries_by_name("contexts")[context].get("user"))
+    user = users.get(user_name, {})
     if settings := [f"{key}: {value}" for key, value in user.items() if key == "as" or key.startswith("as-")]:
         raise NetworkError(
             f"context '{context}' uses impersonation ({', '.join(settings)}), which is not supported: use a "

@@ -30,5 +30,7 @@ def identify(group: Group, pod: Pod) -> str | None:
 
 def _repository(image: str) -> str:
     """Return an image's name without its tag and digest."""
-    path, slash, name = image.removesuffix(HELD).partition("@")[0].rpartition("/")
-    return path + slash + name.partition(":")[0]
+    without_digest = image.removesuffix(HELD).partition("@")[0]
+    # Look for the tag only after the last slash, because a registry's port also follows a colon.
+    path, slash, name_and_tag = without_digest.rpartition("/")
+    return path + slash + name_and_tag.partition(":")[0]

@@ -28,17 +28,17 @@ class PodExits:
 
     def update(self, node: str, pod: Pod) -> None:
         """Pass each exit of a node's container since the pod's previous status to the audit."""
-        uid, counted = self._counted[node]
-        if uid != pod.uid:  # a replacement pod counts its exits from zero
+        previous_uid, previous_count = self._counted[node]
+        if previous_uid != pod.uid:  # a replacement pod counts its exits from zero
             self._audit.forget(node)
-            counted = 0
-        count, code = self._exits(node, pod)
-        self._counted[node] = pod.uid, max(counted, count)
-        for number in range(counted + 1, count + 1):  # a status has only the last exit code
-            is_last = number == count
+            previous_count = 0
+        exit_count, last_code = self._exits(node, pod)
+        self._counted[node] = pod.uid, max(previous_count, exit_count)
+        for exit_number in range(previous_count + 1, exit_count + 1):
+            is_last = exit_number == exit_count  # a status has the code and cause of only the last exit
             is_oom = is_last and self._container(node, pod) in pod.oom_killed
             self._audit.check(
-                node, ContainerExit(code if is_last else None, is_requested=pod.leaving, is_oom=is_oom)
+                node, ContainerExit(last_code if is_last else None, is_requested=pod.leaving, is_oom=is_oom)
             )
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:

@@ -155,6 +155,7 @@ def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[]
     if not any(_missing_permissions(cluster, needed, namespace)) or not _can_bind(cluster, agents):
         return lambda: ""  # an administrator, or an account with the cluster-wide rules of an earlier version
     trial_access.bind(cluster, namespace, ACCOUNT, agents)
+    # The binding grants all permissions at once, so polling for one of them is enough.
     return lambda: next(_missing_permissions(cluster, _IN_TRIAL[:1], namespace), "")
 
 
@@ -248,7 +249,8 @@ def as_yaml(
         if rules is not None:
             text += "rules:\n"
         for rule in rules or ():
-            text += f"# {purposes[rule['resources'][0], *rule['verbs']]}\n"
+            purpose = purposes[rule["resources"][0], *rule["verbs"]]  # each rule has one resource
+            text += f"# {purpose}\n"
             text += yaml.safe_dump([rule], sort_keys=False, default_flow_style=None)
         documents.append(text)
     return "---\n".join(documents)
@@ -273,11 +275,12 @@ def manifests(
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
         name = f"{agents}-deploy"
         objects += _role_and_binding(
-            "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name
+            "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, namespace=agents, name=name
         )
         in_trial = (*_IN_TRIAL, *FOR_HELM, *_network_permissions(mechanism))
         # Only the role: each trial binds it in its own namespace.
-        objects += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
+        trial_role, _ = _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))
+        objects.append(trial_role)
         objects += trial_access.admission_policy(name, ACCOUNT, agents)
         objects += _role_and_binding(
             "ClusterRole", (*_EVERYWHERE, *_binding_permissions(agents)), agents, name=name

@@ -55,14 +55,14 @@ def svg(plan: Plan) -> str:
     ends += [
         window.closes_s for _, windows in expectations for window in windows if window.closes_s is not None
     ]
-    horizon = max([1.0, *ends]) * 1.03
+    horizon = max([1.0, *ends]) * 1.03  # the time at the right edge, with a margin of 3%
     steps = [
         step.name
         for step in plan.scenario.timeline
         if any(occurrence.step == step.name for occurrence in plan.occurrences)
     ]
-    lanes = len(steps) + len(expectations) + 1
-    height = 64 + lanes * LANE + 12
+    lanes = len(steps) + len(expectations) + 1  # the last lane shows the network components
+    height = 64 + lanes * LANE + 12  # in pixels: header, lanes and bottom margin
 
     def x_of(at_s: float) -> float:
         return round(LABEL + min(at_s, horizon) / horizon * (WIDTH - LABEL - 16), 1)
@@ -79,7 +79,7 @@ def svg(plan: Plan) -> str:
     ]
     y = 56
     for name in steps:
-        parts.append(_label("~" * (name in estimated.steps) + name, y))
+        parts.append(_label(f"~{name}" if name in estimated.steps else name, y))
         for occurrence in plan.occurrences:
             if occurrence.step == name:
                 parts += _bars(occurrence, y, horizon, x_of)
@@ -89,6 +89,7 @@ def svg(plan: Plan) -> str:
         for window in windows:
             left, right = x_of(window.opens_s), x_of(horizon if window.closes_s is None else window.closes_s)
             middle = y + BAR / 2
+            # A horizontal line with a vertical tick at each end.
             bracket = f"M{left} {y + 3}v{BAR - 6}M{left} {middle}H{right}M{right} {y + 3}v{BAR - 6}"
             parts.append(f'<path class="window" d="{bracket}"/>')
         y += LANE

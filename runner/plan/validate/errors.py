@@ -126,12 +126,11 @@ def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
         for group in plan.scenario.network.groups
         for member in group.members
     }
-    for occurrence in (
-        occurrence for occurrence in plan.occurrences if "version" in occurrence.fault.claims()
-    ):
-        versions = occurrence.fault.effect(
-            healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
-        ).on_nodes(Version)
+    upgrades = (occurrence for occurrence in plan.occurrences if "version" in occurrence.fault.claims())
+    for occurrence in upgrades:
+        # Apply the upgrade to a healthy network, to learn the version that each target gets.
+        healthy = healthy_model(plan, occurrence.start_s)
+        versions = occurrence.fault.effect(healthy, Hit(occurrence.chosen, 0.0)).on_nodes(Version)
         unknown = [
             node for node, version in versions.items() if version.name not in versions_by_node.get(node, ())
         ]
@@ -152,12 +151,12 @@ def _unblockable_ports(plan: Plan) -> Iterator[PlanProblem]:
 
 def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
     """Report link conditions that the network's driver does not support."""
+    # Each entry is (condition, step name, line). Baseline links belong to no step, and have no line.
     conditions = [(rule.condition, "links", 0) for rule in plan.baseline_links]
     for timeline_step in plan.scenario.timeline:
         fault: object = timeline_step.fault
-        conditions += (
-            [(fault.condition(), timeline_step.name, timeline_step.line)] if isinstance(fault, Shape) else []
-        )
+        if isinstance(fault, Shape):
+            conditions.append((fault.condition(), timeline_step.name, timeline_step.line))
     for condition, step, line in conditions:
         for text in unable(plan.scenario.network, condition):
             yield PlanProblem(text, step, line)
@@ -181,9 +180,8 @@ def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
         name for group in plan.scenario.network.groups if group.use == "devnet" for name in group.members
     }
     for occurrence in plan.occurrences:
-        if occurrence.fault.claims() & {"crash_point", "fsync"} and devnet.intersection(
-            occurrence.chosen.targets
-        ):
+        needs_fsync = occurrence.fault.claims() & {"crash_point", "fsync"}
+        if needs_fsync and devnet.intersection(occurrence.chosen.targets):
             text = (
                 f"the devnet never calls fsync, so '{occurrence.kind}' cannot affect it: use "
                 "'restart' instead"
@@ -197,8 +195,8 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
     if limit is None:
         return
     members = {node.name for node in plan.nodes if not node.helper}
-    # The peak is (number of disrupted participants, time, responsible occurrences).
-    peak: tuple[int, float, list[PlannedOccurrence]] = (0, 0.0, [])
+    peak_count, peak_at = 0, 0.0
+    peak_occurrences: list[PlannedOccurrence] = []
     for at in change_times(plan):
         disrupted: set[str] = set()
         occurrences = []
@@ -206,22 +204,22 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
             nodes = _disrupted_nodes(occurrence, at) & members
             disrupted |= nodes
             occurrences += [occurrence] if nodes else []
-        if plan.participants.count(disrupted) > peak[0]:
-            peak = (plan.participants.count(disrupted), at, occurrences)
-    count, at, occurrences = peak
+        count = plan.participants.count(disrupted)
+        if count > peak_count:
+            peak_count, peak_at, peak_occurrences = count, at, occurrences
     size = plan.participants.count(members)
-    if count > limit * size + 1e-9:
+    if peak_count > limit * size + 1e-9:  # the margin absorbs float error
         together = (
-            " together with " + ", ".join(other.name for other in occurrences[:-1])
-            if len(occurrences) > 1
+            " together with " + ", ".join(other.name for other in peak_occurrences[:-1])
+            if len(peak_occurrences) > 1
             else ""
         )
-        percent = 100 * count / size
+        percent = 100 * peak_count / size
         noun = plan.participants.noun
-        text = f"at {at:g}s this step{together} affects {count} of {size} {noun} ({percent:.3g}%)"
+        text = f"at {peak_at:g}s this step{together} affects {peak_count} of {size} {noun} ({percent:.3g}%)"
         yield _problem(
             plan,
-            occurrences[-1],
+            peak_occurrences[-1],
             f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)",
         )
 
@@ -279,7 +277,8 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
                 if len(kills) > 1
                 else ""
             )
-            unit = "stake" if set(stake.values()) != {1.0} else plan.participants.noun
+            is_weighted = set(stake.values()) != {1.0}
+            unit = "stake" if is_weighted else plan.participants.noun
             yield _problem(
                 plan,
                 kills[-1],

@@ -115,7 +115,7 @@ class ContainerWatch:
         Return the containers that have not started, each with the cause, and the tasks that still run.
         """
         deploy = backend.deploy
-        is_reported = False
+        has_reported_wait = False
         # Wait only for the tasks that exist now, because a CronJob may always have some Job running.
         with self._lock:
             instances = {task.instance for task in self.failures.unfinished()}
@@ -126,12 +126,14 @@ class ContainerWatch:
                 started = instances - {container.instance for container, _ in unstarted}
                 running = [task for task in self.failures.unfinished() if task.instance in started]
             awaited = [task for task in running if not deploy.allows_failure(task.name, task.owner)]
-            limit_s = max(START_WITHIN_S if unstarted else 0.0, deploy.within.seconds() if awaited else 0.0)
-            if time.monotonic() - settle_start >= limit_s or backend.is_abandoned():
+            # With nothing to wait for, both limits are 0 and the loop ends at once.
+            start_limit_s = START_WITHIN_S if unstarted else 0.0
+            task_limit_s = deploy.within.seconds() if awaited else 0.0
+            if time.monotonic() - settle_start >= max(start_limit_s, task_limit_s) or backend.is_abandoned():
                 return unstarted, running
-            if awaited and not is_reported:
+            if awaited and not has_reported_wait:
                 backend.report(f"waiting for {', '.join(sorted({task.owner for task in awaited}))} to finish")
-                is_reported = True
+                has_reported_wait = True
             time.sleep(_POLL_S)
 
     def _catch_up(self) -> None:

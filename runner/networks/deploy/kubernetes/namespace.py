@@ -79,12 +79,14 @@ class Namespace:
 
     def pods(self) -> list[Json]:
         """List the namespace's pods."""
-        return self.cluster.list(PODS, self.name)[0]
+        pods, _ = self.cluster.list(PODS, self.name)
+        return pods
 
     def resource_version(self, kind: Kind) -> str:
         """Return the present position in the change history of a kind, for ``changed_since``."""
         with suppress(ApiError):  # the permissions of earlier releases do not include listing Jobs
-            return self.cluster.list(kind, self.name)[1]
+            _, version = self.cluster.list(kind, self.name)
+            return version
         return ""
 
     def changed_since(self, kind: Kind, version: str) -> list[Json]:
@@ -106,9 +108,8 @@ class Namespace:
 
     def events(self, *, warnings_only: bool = False) -> list[str]:
         """Describe the namespace's events, oldest first."""
-        events = sorted(
-            self.cluster.list(EVENTS, self.name)[0], key=lambda event: event["metadata"]["creationTimestamp"]
-        )
+        unsorted_events, _ = self.cluster.list(EVENTS, self.name)
+        events = sorted(unsorted_events, key=lambda event: event["metadata"]["creationTimestamp"])
         return [
             f"{event['involvedObject'].get('kind')}/{event['involvedObject'].get('name')}: "
             f"{event.get('message', '')}"

@@ -154,9 +154,8 @@ def require_confined(objects: Sequence[Json], namespace: str) -> None:
     for manifest in objects:
         if manifest["kind"] in CLUSTER_SCOPED:
             raise _cluster_scoped_error(manifest)
-        declared_namespace = manifest["metadata"].get(
-            "name" if manifest["kind"] == "Namespace" else "namespace"
-        )
+        namespace_key = "name" if manifest["kind"] == "Namespace" else "namespace"
+        declared_namespace = manifest["metadata"].get(namespace_key)
         if declared_namespace and declared_namespace != namespace:
             raise Missing(
                 f"{title(manifest)} has the fixed namespace '{declared_namespace}', but each trial gets "

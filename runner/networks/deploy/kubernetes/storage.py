@@ -41,7 +41,8 @@ def plan_wipe(
             surviving.append(f"'{volume['name']}' ({kind})")
     if surviving:
         return claims, Replacement(wiped=None, why=f"data may remain in the volume {', '.join(surviving)}")
-    return claims, Replacement(wiped=True, why=" and the claim ".join(["deleted the pod", *claims]))
+    deleted_claims = "".join(f" and the claim {name}" for name in claims)
+    return claims, Replacement(wiped=True, why=f"deleted the pod{deleted_claims}")
 
 
 def _claim(volume: Json) -> str:
