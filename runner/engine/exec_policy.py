@@ -5,9 +5,6 @@ from __future__ import annotations
 from runner.scenario import Problem
 from runner.scenario.model import Scenario
 
-_KIND_NAMES = {"question": "query"}
-"""The manual's terms for released values of ``ForeignProgram.kind``."""
-
 
 def exec_problems(scenario: Scenario) -> list[Problem]:
     """Return a problem for each external program that needs ``--allow-exec``."""
@@ -16,7 +13,7 @@ def exec_problems(scenario: Scenario) -> list[Problem]:
             program.at.file,
             program.at.line,
             program.at.column,
-            f"{_KIND_NAMES.get(program.kind, program.kind)} '{program.name}' runs external code "
+            f"{program.label} '{program.name}' runs external code "
             f"({program.runs}): allow it with --allow-exec",
         )
         for program in scenario.programs

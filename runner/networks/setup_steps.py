@@ -220,4 +220,4 @@ def _copy(source: Path, target: Path) -> None:
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, target)
     except OSError as error:
-        raise NetworkError(f"cannot copy {source} to {target}: {error.strerror}") from None
+        raise NetworkError(f"cannot copy {source} to {target}: {error.strerror or error}") from None

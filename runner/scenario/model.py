@@ -370,6 +370,11 @@ class ForeignProgram:
     beside: tuple[str, ...] = ()
     """Candidate paths of the program, relative to the scenario's folder."""
 
+    @property
+    def label(self) -> str:
+        """The manual's term for ``kind``, whose released value for a query is ``question``."""
+        return "query" if self.kind == "question" else self.kind
+
 
 Program = ForeignProgram
 """The first release's name for ``ForeignProgram``."""

@@ -322,7 +322,11 @@ def format_scalar(value: Any) -> str:
         return "true" if value else "false"
     if isinstance(value, str):
         return value
-    return f"{value:g}" if isinstance(value, float) else str(value)
+    if not isinstance(value, float):
+        return str(value)
+    # 15 digits keep every written decimal, but drop the rounding error of a sum such as 0.1 + 0.2.
+    short, precise = f"{value:g}", f"{value:.15g}"
+    return short if float(short) == float(precise) else precise
 
 
 def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:

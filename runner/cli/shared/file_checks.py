@@ -89,7 +89,7 @@ def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequen
     return (
         plan_problems,
         warnings,
-        f"{len(loaded.gate.series)} scenarios, {count(loaded.gate.trials(), 'trial')}",
+        f"{count(len(loaded.gate.series), 'scenario')}, {count(loaded.gate.trials(), 'trial')}",
     )
 
 

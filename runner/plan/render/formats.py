@@ -111,15 +111,26 @@ def _workload_lines(plan: Plan, width: int) -> Iterator[str]:
         yield from _wrapped(text, "  ", width)
 
 
+_WHEN_PROGRAMS_RUN = {
+    "configuration": "at the start",
+    "control": "around each activity",
+    "probe": "polled once a second",
+    "question": "at each poll of a node",
+    "request": "when a step sends it",
+    "rollback": "at the end",
+    "workload": "for the workload's requests",
+}
+"""By ``ForeignProgram.kind``."""
+
+
 def _program_lines(plan: Plan, width: int) -> Iterator[str]:
     """List the external programs, except activities, which are shown with their steps."""
-    when = {"probe": "polled once a second", "rollback": "at the end", "control": "around each activity"}
-    when["workload"] = "one process per node"
     unique_by_command = {(program.kind, program.runs): program for program in plan.scenario.programs}
     for program in unique_by_command.values():
         if program.kind != "activity":
-            text = f"{program.kind} {program.name}: {program.runs}, {when.get(program.kind, 'at the start')}"
-            yield from _wrapped(text, "  ", width)
+            text = f"{program.label} {program.name}: {program.runs}"
+            when = _WHEN_PROGRAMS_RUN.get(program.kind)
+            yield from _wrapped(f"{text}, {when}" if when else text, "  ", width)
 
 
 @dataclass(frozen=True)

@@ -11,6 +11,7 @@ from faults.fault import NodeInfo
 from runner.plan import descriptions
 from runner.plan.planner import make
 from runner.plan.render.formats import as_json, svg, text
+from runner.scenario.loader import load
 from runner.scenario.model import All, Roll
 from tests.builders.plans import CONDITION, CONNECTED, FREE, components, expect, plan, progress, step
 
@@ -127,3 +128,15 @@ def test_planning_does_not_import_networkx():
         "sys.exit('networkx' in sys.modules)"
     )
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+
+
+def test_plan_text_says_that_a_command_query_runs_at_each_poll():
+    network = {
+        "driver": "local",
+        "nodes": {"count": 3, "run": ["node"]},
+        "observe": [{"command": ["status"], "facts": {"height": "height"}}],
+    }
+    scenario = load({"seatrial": 1, "network": network}).scenario
+    nodes = [NodeInfo(f"n{number}", "nodes", number) for number in (1, 2, 3)]
+    shown = text(make(scenario, nodes, seed=1))
+    assert "query status: status, at each poll of a node" in shown
