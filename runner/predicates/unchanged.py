@@ -36,19 +36,21 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         This is normally the node's first observation in the window. In ``always``, and for a node that was
         stopped when the window opened, it is the opening itself, so that the last earlier report is used.
         """
-        since, memory = view.since, view.memory
+        window_start, memory = view.since, view.memory
         if view.phase == "after":
             # An 'after' window opens only once the node is back. If it restarted just before, use the value
             # from before that restart, so that a change across the restart counts.
-            earliest_restart = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
-            if restarts := [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= since]:
+            earliest_restart = max(view.begun - view.sample_s, window_start - resolution_s(view.sample_s))
+            restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
+            if restarts:
                 return restarts[0]
         was_stopped_at_opening = any(
-            start <= since and (end is None or end > since) for start, end in memory.down.get(node, ())
+            down_from <= window_start and (down_until is None or down_until > window_start)
+            for down_from, down_until in memory.down.get(node, ())
         )
         if view.phase == "always" or was_stopped_at_opening:
-            return since
-        return min(view.now.t, memory.visibility.first_current(node, self.fact, since))
+            return window_start
+        return min(view.now.t, memory.visibility.first_current(node, self.fact, window_start))
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Find the first change of the fact at a node, counting a replaced block as a change.
@@ -63,6 +65,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for t, value in values:
             if value != baseline:
                 return Observed.MISMATCH, f"{self.fact} changed from {baseline} to {value} at {view.at(t)}"
+        # ``decreases`` also has the blocks that were replaced at the same height.
         for decrease in view.memory.decreases.get(self.fact, ()):
             if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"

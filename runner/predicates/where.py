@@ -33,20 +33,25 @@ def over_selections(
     def judge_with(selected: frozenset[Selected]) -> Finding:
         finding = judge(replace(view, selected=selected))
         # A neutral result that is not merely too early means that there was no node to check.
-        is_empty = outcomes and not selected and finding.neutral and not finding.early
-        return _empty_selection(filtered[0], view, finding) if is_empty and not cumulative else finding
+        nothing_selected = outcomes and not selected and finding.neutral and not finding.early
+        if nothing_selected and not cumulative:
+            return _empty_selection(filtered[0], view, finding)
+        return finding
 
+    # (``where`` bound, candidate node) → whether the node meets the bound.
     outcomes = dict(pair for targets in filtered for pair in _outcomes(targets, view, cumulative=cumulative))
     certain = frozenset(key for key, outcome in outcomes.items() if outcome is Observed.MATCH)
     uncertain = [
         key for key, outcome in outcomes.items() if outcome not in (Observed.MATCH, Observed.MISMATCH)
     ]
     finding = judge_with(certain)
-    subsets = (subset for size in range(len(uncertain), 0, -1) for subset in combinations(uncertain, size))
-    results = (judge_with(certain.union(subset)) for subset in subsets)
+    uncertain_subsets = (
+        subset for size in range(len(uncertain), 0, -1) for subset in combinations(uncertain, size)
+    )
+    alternatives = (judge_with(certain.union(subset)) for subset in uncertain_subsets)
     if len(uncertain) <= MAX_UNCERTAIN and all(
         (alternative.answer, alternative.neutral) == (finding.answer, finding.neutral)
-        for alternative in results
+        for alternative in alternatives
     ):
         return finding
     uncertain_nodes = list(dict.fromkeys(node for _, node in uncertain))
@@ -72,7 +77,8 @@ def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     """
     share = vars(targets).get("share")
     reason = f"no node meets 'where: {targets.where}'"
-    # ``least(0)`` is positive if the share requires a node even in an empty selection.
+    # ``least(0)`` is the number of nodes that the share requires of an empty selection. ``most`` is exempt,
+    # although a majority of no nodes is computed as 1.
     if isinstance(share, str) and parse_share(share).kind != "most" and parse_share(share).least(0):
         return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
     # "At most N" is met by an empty selection, but a recovery needs evidence up to the end of its window.
@@ -92,9 +98,9 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
         if running and node in unobserved:
-            outcome, _ = unobserved[node]
+            outcome, _reason = unobserved[node]
         else:
-            (outcome, _), _ = examine_fact(view, node, where)
+            (outcome, _reason), _distance = examine_fact(view, node, where)
         if cumulative:
             outcome = _ever(view, node, where, outcome)
         # A stopped node whose outcome is uncertain stays a candidate only if it has reported some facts.

@@ -56,10 +56,9 @@ class WorkloadPredicate(Predicate):
         if not selected:
             text = f"nothing{f' of {self.load}' if self.load else ''} was sent"
             return Evidence(gaps=(Gap(text, "the workload starts once all nodes respond: check their logs"),))
+        has_several = len(selected) > 1
         return [
-            replace(
-                _labelled(self._checked(load, view), load.name, len(selected) > 1), overall=self.whole_run
-            )
+            replace(_labelled(self._checked(load, view), load.name, has_several), overall=self.whole_run)
             for load in selected
         ]
 
@@ -202,16 +201,17 @@ class Included(ReadBackPredicate, name="included", short="load"):
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
             return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
         text = f"{in_percent(in_time / total)} of {total} writes were included within {self.latency}"
-        timed = Coverage("writes timed", total - (maybe_in_time - in_time), total + unrecorded, minimum=0)
+        uncertain = maybe_in_time - in_time
+        timed = Coverage("writes timed", total - uncertain, total + unrecorded, minimum=0)
         evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
-        required = self.share * (total + unrecorded) - 1e-9
+        required = self.share * (total + unrecorded) - 1e-9  # allows for a rounding error
         if in_time >= required:
             return evidence
         text += f", {in_percent(self.share)} wanted"
         if maybe_in_time + unrecorded < required:
             return replace(evidence, counterexample=text, distance=100 * (self.share - in_time / total))
         remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
-        gap = Gap(f"{text}; the inclusion time of {maybe_in_time - in_time} more is uncertain", remedy)
+        gap = Gap(f"{text}; the inclusion time of {uncertain} more is uncertain", remedy)
         if unrecorded:
             gap = Gap(f"{text}; the responses to {unrecorded} more were not recorded", rules.CHECK_AGENT)
         return replace(evidence, gaps=(gap,), distance=None)
@@ -232,10 +232,9 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
 
     def is_clean(self, view: View) -> bool:
         """Return whether no workload has had a stale read yet."""
-        # Stale reads are in order of time. A stored journal also has those of the future.
-        return all(
-            read.t > view.now.t for load in view.memory.loads.values() for read in load.reads.stale[:1]
-        )
+        # Stale reads are sorted by time. When a stored run is judged, they may be later than ``view.now``.
+        first_stale_reads = (load.reads.stale[0] for load in view.memory.loads.values() if load.reads.stale)
+        return all(read.t > view.now.t for read in first_stale_reads)
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the first stale read since the window opened."""
@@ -243,8 +242,9 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         total = load.reads.count(view.since, view.now.t)
         if stale := [read for read in load.reads.stale if view.since <= read.t <= view.now.t]:
             first, stale_count = stale[0], sum(read.count for read in stale)
+            problem = "returned another value for" if first.wrong_value else "did not have"
             text = (
-                f"{first.reader} {'returned another value for' if first.wrong_value else 'did not have'} "
+                f"{first.reader} {problem} "
                 f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
                 f"at {view.at(first.t)}; {stale_count} of {max(total, stale_count)} reads were stale"
             )
@@ -282,12 +282,13 @@ def describe_first_write(
 
 
 def _quote_mismatch(load: WorkloadHistory, lookup: str, readers: Sequence[str]) -> str:
-    """Return a clause with another value that one of the readers returned, or "" if none was recorded."""
+    """Return a clause that quotes a wrong value returned by one of the readers; "" if none was recorded."""
     mismatches = load.controls[lookup].mismatches
     return next((f"; {mismatches[reader]}" for reader in readers if reader in mismatches), "")
 
 
 def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) -> tuple[Cause]:
+    """Return the ``causes`` of a violation: the workload and key of the earliest acknowledged write."""
     return (Cause(workload=load.name, key=next(affected_writes(load, writes)).key),)
 
 

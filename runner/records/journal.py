@@ -151,27 +151,27 @@ class Reader:
         Raises JournalError for any other invalid line, and for a journal without events. While ``brief``
         returns True, the node entries of samples may be omitted.
         """
-        entries = 0  # the lines that are not blank
+        nonblank_lines = 0
         deferred_error: JournalError | None = None
         for line_number, line in enumerate(file, 1):
-            if deferred_error:
+            if deferred_error:  # the invalid line was not the last one
                 raise deferred_error
             if not line.strip():
                 continue
-            entries += 1
+            nonblank_lines += 1
             try:
-                event = self._event(line, line_number, brief, is_first=entries == 1)
+                event = self._event(line, line_number, brief, is_first=nonblank_lines == 1)
             except JournalError as e:
-                if entries == 1 and not self._looks_torn(line):
+                if nonblank_lines == 1 and not self._looks_torn(line):
                     raise
                 # The last line may be truncated, so this is corruption only if more lines follow.
                 deferred_error = e
                 continue
-            if entries == 1:
+            if nonblank_lines == 1:
                 self._check_first(event, line_number)
             yield event
         self.torn = deferred_error is not None
-        if entries == 0 or (entries == 1 and deferred_error):
+        if nonblank_lines == 0 or (nonblank_lines == 1 and deferred_error):
             raise JournalError(f"{self.path}: the journal is empty")
 
     @staticmethod

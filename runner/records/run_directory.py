@@ -147,7 +147,8 @@ class RunDirectory:
 def folder_name(name: str, moment: time.struct_time | None = None) -> str:
     """Return ``<time>-<name>`` in characters that are safe in a path."""
     stamp = time.strftime("%Y%m%d-%H%M%S", moment or time.localtime())
-    return f"{stamp}-{re.sub(r'[^A-Za-z0-9_.-]+', '-', name).strip('-.')[:80] or 'run'}"
+    safe_name = re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip("-.")[:80]
+    return f"{stamp}-{safe_name or 'run'}"
 
 
 def runs_in(folder: Path) -> list[Path]:

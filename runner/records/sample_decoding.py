@@ -24,20 +24,20 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
     decode_shallow, decode = _decoders()
     try:
         raw_fields = decode_shallow(line)
-        nodes = raw_fields.pop("nodes")
+        raw_nodes = raw_fields.pop("nodes")
         event = {name: decode(raw_value) for name, raw_value in raw_fields.items()}
         # For an absent substring, rfind is about ten times faster than a forward search.
         # A line with a backslash could spell "version" with escapes, so it is decoded in full.
         if brief and b"\\" not in line and line.rfind(b'"version"') < 0:
             return {**event, "nodes": {}}
         # Many nodes have identical entries, so each distinct text is decoded only once.
-        cache: dict[bytes, Any] = {}
+        entry_by_text: dict[bytes, Any] = {}
         entries = event["nodes"] = {}
-        for name, raw_value in decode_shallow(nodes).items():
+        for name, raw_value in decode_shallow(raw_nodes).items():
             text = bytes(raw_value)
-            entry = cache.get(text)
+            entry = entry_by_text.get(text)
             if entry is None:
-                entry = cache[text] = decode(text)
+                entry = entry_by_text[text] = decode(text)
             entries[name] = entry
     except (KeyError, ValueError, RecursionError):
         return None
@@ -49,7 +49,8 @@ def facts_after(before: Mapping[str, Any], entry: Mapping[str, Any], *, key: boo
 
     An entry normally has only the changed facts. In a keyframe (``key``), it replaces all previous facts.
     """
-    return {**({} if key and "facts" in entry else before), **(entry.get("facts") or {})}
+    kept_facts = {} if key and "facts" in entry else before
+    return {**kept_facts, **(entry.get("facts") or {})}
 
 
 @cache

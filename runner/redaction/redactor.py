@@ -52,7 +52,8 @@ class Redactor:
             self._added.add(secret)
             self._index(secret, word=True)
             # A secret that contains something like an escape decodes differently once it is escaped itself.
-            self._index(decoded(quote(secret, errors="surrogatepass"))[0], word=True)
+            round_tripped, _offsets = decoded(quote(secret, errors="surrogatepass"))
+            self._index(round_tripped, word=True)
             # Also index the hex and base64 encodings, unless the secret is very short.
             for form in binary_forms(secret) if len(secret) >= _STRIDE else ():
                 self._index(form, word=False)
@@ -64,9 +65,11 @@ class Redactor:
         that locate fragments quickly. With ``word``, text shorter than a fragment matches only as a whole
         word.
         """
-        for form in {text, decoded(text)[0]} - {"", " "}:
+        unescaped, _offsets = decoded(text)
+        for form in {text, unescaped} - {"", " "}:
             self._whole.add(form)
             if len(form) < FRAGMENT:
+                # Replace the dict instead of changing it, because another thread may be iterating over it.
                 self._short = {**self._short, form: word}
             self._fragments.update(form[i : i + FRAGMENT] for i in range(len(form) - FRAGMENT + 1))
             self._anchors.update(form[i : i + _ANCHOR] for i in range(len(form) - _ANCHOR + 1))
@@ -82,10 +85,9 @@ class Redactor:
         """
         if len(text) < UNAMBIGUOUS or _NUMBER.fullmatch(text):
             return text
-        spans = [(start, end) for start, end in self._spans(text) if end - start >= UNAMBIGUOUS]
-        return _masked(
-            text, [(start, end) for start, end in spans if fragments or text[start:end] in self._whole]
-        )
+        long_spans = [(start, end) for start, end in self._spans(text) if end - start >= UNAMBIGUOUS]
+        to_mask = [(start, end) for start, end in long_spans if fragments or text[start:end] in self._whole]
+        return _masked(text, to_mask)
 
     def document(self, text: str) -> str:
         """Redact a response that is still to be parsed.
@@ -189,7 +191,8 @@ def _merged(spans: Iterable[Span]) -> list[Span]:
     merged: list[Span] = []
     for start, end in sorted(spans):
         if merged and start <= merged[-1][1]:
-            merged[-1] = merged[-1][0], max(end, merged[-1][1])
+            previous_start, previous_end = merged[-1]
+            merged[-1] = previous_start, max(end, previous_end)
         else:
             merged.append((start, end))
     return merged

@@ -70,15 +70,13 @@ def parameter_cells(
         f"parameter_{parameter.column}" if parameter.column in ("scenario", *taken) else parameter.column
         for parameter in factors
     ]
-    # For each parameter, a mapping from a value's text to its cell.
-    cells = [
-        {text: _parameter_cell(parameter, text, as_written) for text in parameter.texts}
-        for parameter in factors
-    ]
-    return columns, [
-        [cell_by_text[item["values"].get(name, "")] for name, cell_by_text in zip(names, cells, strict=True)]
-        for item in items
-    ]
+    # Parameter name → a value's text → its cell.
+    cells = {
+        name: {text: _parameter_cell(parameter, text, as_written) for text in parameter.texts}
+        for name, parameter in zip(names, factors, strict=True)
+    }
+    rows = [[cells[name][item["values"].get(name, "")] for name in names] for item in items]
+    return columns, rows
 
 
 def csv_line(row: Iterable[object]) -> str:

@@ -27,10 +27,10 @@ def jepsen_history(operations: Iterable[Operation]) -> Iterator[str]:
         # A read changes nothing, so one with an unknown outcome counts as failed.
         completion_type = "fail" if is_failed_read else _TYPES.get(operation.outcome, "fail")
         events.append((operation.end, True, process, completion_type, operation))
-    for index, (t, _, process, event_type, operation) in enumerate(
-        sorted(events, key=lambda event: event[:3])
-    ):
-        value = _edn(None if operation.kind == READ and event_type != "ok" else operation.value)
+    events.sort(key=lambda event: event[:3])  # by time, with invocations first, then by process
+    for index, (t, _, process, event_type, operation) in enumerate(events):
+        is_read_without_result = operation.kind == READ and event_type != "ok"
+        value = _edn(None if is_read_without_result else operation.value)
         if operation.kind == CAS:
             value = f"[{_edn(operation.expected)} {value}]"
         yield (

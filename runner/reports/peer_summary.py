@@ -15,15 +15,15 @@ def format_peer_comparison(graph: str, found: PeerComparison) -> str:
         return clean(f"graph '{graph}': not compared, because the nodes' traffic was not observed")
     parts = ["no listed peer without traffic"]
     if found["without_traffic"]:
-        worst = found["without_traffic"][0]
+        worst = found["without_traffic"][0]  # the longest interval comes first
         longest = f"{worst['node']} listed {worst['peer']} for {format_duration(worst['duration_s'])}"
         parts = [f"{count(found['without_traffic_count'], 'listed peer')} without traffic ({longest})"]
     # For each node, ``detection`` has how many peers it lost, how many it noticed, and its longest delay.
-    if nodes := found["detection"]:
-        noticed = sum(stats["noticed"] for stats in nodes.values())
-        lost = sum(stats["lost"] for stats in nodes.values())
-        slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
-        took_s = nodes[slowest]["max_s"]
+    if detection_by_node := found["detection"]:
+        noticed = sum(stats["noticed"] for stats in detection_by_node.values())
+        lost = sum(stats["lost"] for stats in detection_by_node.values())
+        slowest = max(detection_by_node, key=lambda name: detection_by_node[name]["max_s"] or 0.0)
+        took_s = detection_by_node[slowest]["max_s"]
         if took_s:
             slowest_text = f", slowest {slowest} in {format_duration(took_s)}"
         else:

@@ -36,8 +36,9 @@ class Scale:
         """Return about five round tick values."""
         if self.is_log:
             powers = range(math.floor(math.log10(self.low)), math.ceil(math.log10(self.high)) + 1)
-            steps = (1, 2, 5) if len(powers) < 4 else (1,)
-            candidates = [step * 10.0**power for power in powers for step in steps]
+            # Over many decades, the powers of ten alone give enough ticks.
+            multiples = (1, 2, 5) if len(powers) < 4 else (1,)
+            candidates = [multiple * 10.0**power for power in powers for multiple in multiples]
         else:
             # Round a sixth of the range up to 1, 2, 5 or 10 times a power of ten.
             rough_step = (self.high - self.low) / 6
@@ -80,6 +81,7 @@ class XAxis:
 
 def x_axis(of: Factor, left: float, right: float) -> XAxis:
     """Return the x axis for the parameter ``of``: to scale for numbers, evenly spaced for categories."""
+    # Each value gets an equal slot, and the margin is half a slot. An empty text is a value that is not set.
     margin = (right - left) / (2 * len(of.texts))
     if not of.is_number or "" in of.texts:
         positions = {text: left + margin * (2 * i + 1) for i, text in enumerate(of.texts)}
@@ -97,9 +99,5 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
     qualifiers = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
     name = f"{of.name} ({qualifiers})" if qualifiers else of.name
     positions = {text: scale.at(number) for text, number in numbers.items()}
-    return XAxis(
-        positions,
-        {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()},
-        name,
-        is_number=True,
-    )
+    labels = {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()}
+    return XAxis(positions, labels, name, is_number=True)

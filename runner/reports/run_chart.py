@@ -155,7 +155,8 @@ def _draw_faults(canvas: Canvas, faults: Sequence[Mapping[str, Any]]) -> None:
                 )
         if fault.get("effective") is not True or fault.get("healed") is False:
             warning = "not healed" if fault.get("healed") is False else "not verified"
-            last_end = _first_not_none((fault.get("intervals") or [{}])[-1].get("ended_s"), canvas.end_s)
+            last_interval = (fault.get("intervals") or [{}])[-1]
+            last_end = _first_not_none(last_interval.get("ended_s"), canvas.end_s)
             canvas.annotate(last_end, canvas.y + 14, warning, "violated small")
         canvas.y += LANE
     if len(faults) > MAX_FAULTS:
@@ -253,7 +254,8 @@ def _step_line(
     points: list[tuple[float, float]] = []
     for time_s, value in curve:
         if points:
-            points.append((x(time_s), points[-1][1]))
+            _, previous_y = points[-1]
+            points.append((x(time_s), previous_y))
         points.append((x(time_s), y(value)))
     return points
 
@@ -347,4 +349,5 @@ def window(
     starts = [
         _first_not_none(interval.get("effective_s"), interval.get("started_s")) for interval in intervals
     ]
-    return min(starts, default=0.0) + _first_not_none(row.get("within_s")), max(ends, default=end_s)
+    grace_s = _first_not_none(row.get("within_s"), 0.0)
+    return min(starts, default=0.0) + grace_s, max(ends, default=end_s)

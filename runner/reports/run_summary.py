@@ -71,12 +71,11 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     """Return the heading's lines and the reasons that they show, which the table does not repeat."""
     outcome = str(verdict["verdict"]).upper()
     name = clean(verdict.get("scenario", {}).get("name", ""))
-    right = f"seed {verdict.get('seed')}"
-    free_width = width - len(outcome) - len(right) - 4
-    title = truncate(name, free_width)
-    lines = [
-        f"{paint(title, 'bold')}: {paint.verdict(outcome)}{right:>{width - len(title) - len(outcome) - 2}}"
-    ]
+    seed_text = f"seed {verdict.get('seed')}"
+    # The first line is "title: OUTCOME", with the seed aligned right after a gap of at least two spaces.
+    title = truncate(name, width - len(outcome) - len(seed_text) - 4)
+    seed_width = width - len(title) - len(outcome) - len(": ")
+    lines = [f"{paint(title, 'bold')}: {paint.verdict(outcome)}{seed_text:>{seed_width}}"]
     reasons = [clean(raw_reason) for raw_reason in verdict.get("reasons", ())]
     for reason in reasons[:3]:
         wrapped = wrap(reason, width - 4)
@@ -124,9 +123,10 @@ def _expectation_table(
     for row in ordered:
         entry = _expectation_lines(row, name_width, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
-            entry = entry[:1]
+            entry = entry[:1]  # only the table row, without its reason
         # The first rows that did not hold are always shown.
-        is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
+        shown = len(ordered) - remaining
+        is_required = row["verdict"] != "held" and shown < MIN_FAILED_ROWS
         overflow_lines = 1 if remaining > 1 else 0  # room for "… and N more"
         if not is_required and len(lines) + len(entry) + overflow_lines > max_lines:
             break
@@ -135,9 +135,8 @@ def _expectation_table(
         max_lines += len(coverage)  # coverage lines do not count towards the limit
         remaining -= 1
     if remaining:
-        lines.append(
-            f"  … and {remaining} more, {_tally(ordered[len(ordered) - remaining :])} (verdict.json)"
-        )
+        omitted = ordered[-remaining:]
+        lines.append(f"  … and {remaining} more, {_tally(omitted)} (verdict.json)")
     return lines
 
 
@@ -194,6 +193,7 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
     label_width = min(max(len("fault"), *map(len, labels)), width - 55)
     heading = f"  {'fault':<{label_width}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
+    # The key is False, which sorts first, for a fault that is unverified or not healed.
     order = sorted(
         range(len(rows)),
         key=lambda i: rows[i].get("effective") is True and rows[i].get("healed") is not False,
@@ -226,6 +226,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
         effect_cell = (format_timestamp(effective_s), "green") if is_effective else ("DISPROVED", "red")
     elif not intervals:
         effect_cell = ("never began", "yellow")
+    # Each of the following cases overrides the earlier ones.
     heal_cell = ("not verified", "yellow")
     if row.get("permanent"):
         # The fault is either permanent by design or was undone only when the run ended.
@@ -321,10 +322,10 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         lines.append(f"  … and {count(len(loads) - MAX_WORKLOADS, 'more workload')} (verdict.json)")
     for graph, comparison in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
         lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, comparison), width - 2, lines=2)]
-    for pattern, comparison in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
-        title = f"propagation of '{clean(pattern)}' ({propagation_note(comparison)}):"
+    for pattern, figures in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
+        title = f"propagation of '{clean(pattern)}' ({propagation_note(figures)}):"
         lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
-        lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(comparison)]
+        lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(figures)]
     for key, noun in (("reported_peers", "more graph"), ("propagation", "more propagation pattern")):
         if (omitted := len(verdict.get(key) or ()) - MAX_GRAPHS) > 0:
             lines.append(f"  … and {count(omitted, noun)} (verdict.json)")

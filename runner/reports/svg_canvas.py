@@ -86,13 +86,8 @@ class Canvas:
         """Draw text to the right of a time, or to its left near the right edge."""
         # Allow 8 px per character.
         is_near_right_edge = self.x(at_s) > WIDTH - RIGHT - 8 * len(words)
-        self.text(
-            self.x(at_s) + (-6 if is_near_right_edge else 7),
-            y,
-            words,
-            kind,
-            "end" if is_near_right_edge else "start",
-        )
+        offset_px, anchor = (-6, "end") if is_near_right_edge else (7, "start")
+        self.text(self.x(at_s) + offset_px, y, words, kind, anchor)
 
     def axis(self) -> None:
         """Draw the time axis, and a dashed vertical line at the steady state."""

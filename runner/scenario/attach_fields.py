@@ -83,16 +83,17 @@ def check_attach_group(
     methods = find.methods()
     ready = raw.get("ready")
     # Waiting for a log line needs a log: the group's ``log`` file, or a container's output.
-    if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *methods}:
+    has_log = not {"log", "container"}.isdisjoint({*raw, *methods})
+    if isinstance(ready, dict) and "log" in ready and not has_log:
         text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
         context.report.add((*loc, "ready", "log"), text, key=True)
     if len(methods) != 1:
         text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
         context.report.add((*loc, "find"), text, key=True)
-    for method, text in methods.items():
+    for method, selector in methods.items():
         # Nodes that share a host can be distinguished only by a per-node variable.
-        if together > 1 and not any(f"${name}" in text for name in ("name", "index", "offset", "port_")):
-            problem = f"'{text}' would be the same for all {together} nodes: put $name or $index into it"
+        if together > 1 and not any(f"${name}" in selector for name in ("name", "index", "offset", "port_")):
+            problem = f"'{selector}' would be the same for all {together} nodes: put $name or $index into it"
             if shortage:
                 problem = (
                     f"{shortage}: restore the missing hosts or lower 'count'; on a shared host, {problem}"

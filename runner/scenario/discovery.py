@@ -114,9 +114,11 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
             (*loc, "find"), f"no nodes were discovered: no running {fields.one} matches 'find'"
         )
     for key, source in (("zone", fields.zone), ("stake", fields.stake)):
-        if source is not None and (source.label is None) == (source.annotation is None):
+        if source is None:
+            continue
+        if (source.label is None) == (source.annotation is None):
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
-        elif source is not None and fields.names:
+        elif fields.names:
             text = (
                 f"'{key}' cannot be read before the nodes in 'names' exist: remove it, and use several groups"
             )

@@ -32,16 +32,18 @@ def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context:
     The driver's model lists its required keys in ``needed``, and the keys that can replace each in
     ``instead``.
     """
-    fields = driver_keys(driver)
-    driver_fields = tuple(fields.model_fields)
+    settings_model = driver_keys(driver)
+    field_names = tuple(settings_model.model_fields)
     present = {*raw, *generated_settings(raw)}
-    for key, description in fields.needed.items():
-        if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, driver_fields):
+    for key, description in settings_model.needed.items():
+        is_missing = present.isdisjoint((key, *settings_model.instead.get(key, ())))
+        # A misspelt key is reported as an unknown key instead.
+        if is_missing and not misspelt(key, raw, field_names):
             context.report.add(loc, f"'{key}' is missing in the network: {description}")
     # Values are kept as written, except in lists, whose items have numeric fields.
-    verbatim_keys = [name for name in driver_fields if not isinstance(raw.get(name), list)]
+    verbatim_keys = [name for name in field_names if not isinstance(raw.get(name), list)]
     verbatim = restore_source_text(
-        {name: raw[name] for name in driver_fields if name in raw}, loc, verbatim_keys, context
+        {name: raw[name] for name in field_names if name in raw}, loc, verbatim_keys, context
     )
-    validated = validate_model(fields, verbatim, loc, context.report, what="the network")
+    validated = validate_model(settings_model, verbatim, loc, context.report, what="the network")
     return {} if validated is None else validated.model_dump(exclude_none=True)

@@ -88,13 +88,17 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         )
         return None
     phase = _read_phase(raw, loc, context)
-    key = "always" if phase == "always" else "that"
-    expression = None if raw.get(key) is None else read_condition(raw[key], (*loc, key), context)
-    with_condition = {**raw, key: expression} if key in raw else raw
+    condition_key = "always" if phase == "always" else "that"
+    expression = (
+        None
+        if raw.get(condition_key) is None
+        else read_condition(raw[condition_key], (*loc, condition_key), context)
+    )
+    with_condition = {**raw, condition_key: expression} if condition_key in raw else raw
     fields = validate_model(ExpectationFields, with_condition, loc, context.report, what="an expectation")
     if phase is None:
         return None
-    if key not in raw and not misspelt(key, raw, _KEYS):
+    if condition_key not in raw and not misspelt(condition_key, raw, _KEYS):
         phase_value = format_value(raw[phase]).strip("'")
         context.report.add(loc, f"'that' is missing: what must hold {phase} {phase_value}?")
     if fields is None:

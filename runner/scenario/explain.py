@@ -197,12 +197,12 @@ def explain(topic: str) -> dict[str, Any]:
     if topic in region_sets():
         return _describe_regions(topic)
     if topic in fault_classes:
-        kind = fault_classes[topic]
-        entry = _describe_model(topic, "fault", kind, kind.short)
+        fault = fault_classes[topic]
+        entry = _describe_model(topic, "fault", fault, fault.short)
         return {
             **entry,
-            **({"short_also": list(kind.short_also)} if kind.short_also else {}),
-            "momentary": kind.momentary,
+            **({"short_also": list(fault.short_also)} if fault.short_also else {}),
+            "momentary": fault.momentary,
             "example": FAULTS.get(topic, ""),
             **_plugin_source(fault_classes, topic),
         }
@@ -297,9 +297,9 @@ def _describe_model(topic: str, kind: str, cls: type[BaseModel], short: str | No
     own_fields = [
         field for field in fields if field["name"] not in Targets.model_fields or not inherits_selectors
     ]
-    targets = [field["name"] for field in fields if field not in own_fields]
+    selector_names = [field["name"] for field in fields if field not in own_fields]
     entry = {"topic": topic, "kind": kind, "about": docstring(cls), "short": short, "fields": own_fields}
-    return {**entry, "targets": targets} if targets else entry
+    return {**entry, "targets": selector_names} if selector_names else entry
 
 
 def text(described: Mapping[str, Any]) -> str:

@@ -89,10 +89,9 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
             for pattern, type_name in _TYPES_BY_EXAMPLE.items()
             if re.fullmatch(pattern, str(example))
         )
-        return (
-            f"{' or '.join(dict.fromkeys(type_names)) or kind} "
-            f"({', '.join(f'``{example}``' for example in examples)})"
-        )
+        label = " or ".join(dict.fromkeys(type_names)) or kind
+        quoted_examples = ", ".join(f"``{example}``" for example in examples)
+        return f"{label} ({quoted_examples})"
     return _container(field, topics) if kind in ("array", "object") else str(kind)
 
 
@@ -100,8 +99,9 @@ def _union(names: list[str]) -> str:
     """Join the names of alternative types, shortening node selectors and "X or list of X"."""
     if _SELECTOR in names:
         return f"amount or {_SELECTOR}" if "integer" in names else _SELECTOR
-    if names and names[-1] == f"list of {' or '.join(names[:-1])}":
-        return f"{' or '.join(names[:-1])}, or a list of these"
+    all_but_last = " or ".join(names[:-1])
+    if names and names[-1] == f"list of {all_but_last}":
+        return f"{all_but_last}, or a list of these"
     return " or ".join(names)
 
 

@@ -51,33 +51,33 @@ def parse_table(text: str, names: Collection[str]) -> Edges:
 
 def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
     """Split the text into rows of cells, skipping comments and arrows such as ``->``."""
-    for number, line in enumerate(text.split("\n"), 1):
+    for line_number, line in enumerate(text.split("\n"), 1):
         # Mask quoted text, so that delimiters and comment marks inside it are not seen.
         masked = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
         if (error := _SPREADSHEET_ERROR.search(masked)) and error.start(1) == masked.index("#"):
             # It would pass for a comment, and the rest of the line would be lost.
             raise ValueError(
-                f"line {number} of the file has the spreadsheet error {error[1]}: correct that cell"
+                f"line {line_number} of the file has the spreadsheet error {error[1]}: correct that cell"
             )
         masked = re.split("[#{]", masked, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
         # Skip other styles of comment, and the "sep=" line of Excel.
         if masked.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", masked):
             continue
         # In "VERTEX: NEIGHBOURS", the vertex is split off and becomes the first cell.
-        colon = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)
-        start = colon.end() if colon else 0
+        vertex_prefix = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)
+        start = vertex_prefix.end() if vertex_prefix else 0
         try:
             cells = _split(line[start : len(masked)], masked[start:], names)
         except csv.Error:
-            raise ValueError(f"line {number} of the file has an unclosed or misplaced quote") from None
-        if colon:
+            raise ValueError(f"line {line_number} of the file has an unclosed or misplaced quote") from None
+        if vertex_prefix:
             cells = [line[: start - 1].strip().strip('"'), *cells]
         while cells and not cells[-1]:
             cells.pop()
         if vertices := [cell for cell in cells if cell not in _ARROWS]:
-            yield _Row(number, vertices, bool(colon))
+            yield _Row(line_number, vertices, bool(vertex_prefix))
         elif cells:
-            raise _not_an_edge(number)
+            raise _not_an_edge(line_number)
 
 
 def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
@@ -86,7 +86,7 @@ def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
     words = masked.partition(delimiter)[0].split()
     # If the text before the delimiter is itself several vertices, the line is separated by spaces.
     if len(words) > 1 and all(word in names or word in _ARROWS or NUMBER.fullmatch(word) for word in words):
-        line = re.sub(r"[;\t]|,(?!\d)", " ", line)
+        line = re.sub(r"[;\t]|,(?!\d)", " ", line)  # a comma before a digit may be a decimal comma
         delimiter = " "
     reader = csv.reader([line.strip(" ")], delimiter=delimiter, skipinitialspace=True, strict=True)
     return [cell.strip().strip("'") for cell in next(reader, [])]
@@ -134,7 +134,8 @@ def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
     if _is_matrix(rows) or _is_matrix([cells[1:] for cells in rows[1:]]):
         return "the file looks like an adjacency matrix; if it is an edge list"
     vertices = {cell for cells in rows[1:] for cell in cells[:2]}
-    if len(rows) > 2 and list(rows[0]) == [str(len(vertices)), str(len(rows) - 1)]:
+    vertex_and_edge_counts = [str(len(vertices)), str(len(rows) - 1)]
+    if len(rows) > 2 and list(rows[0]) == vertex_and_edge_counts:
         return "the first line may count the vertices and edges; remove it or, if it is an edge"
     if rows and all(len(cells) > 2 for cells in rows):
         # Lines of the form "SOURCE RELATION TARGET", in which a few words recur in the middle column.
@@ -188,9 +189,9 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     # An adjacency list has one row per vertex, and repeats no vertex within a row.
     if not has_unique_first_cells or any(len(set(row.cells)) < len(row.cells) for row in rows):
         return False
-    pairs = {(a, peer) for a, peers in neighbours_by_vertex.items() for peer in peers}
+    pairs = {(vertex, peer) for vertex, peers in neighbours_by_vertex.items() for peer in peers}
     # Symmetric lists of neighbours are unlikely to be weights.
-    if all((b, a) in pairs for a, b in pairs):
+    if all((peer, vertex) in pairs for vertex, peer in pairs):
         return True
     # As a last resort, choose the reading that gives as many vertices as there are nodes.
     fits_lists = len(endpoints | extra_cells) == len(names)

@@ -138,18 +138,19 @@ def read_groups(
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'nodes' is empty: define at least one group")
     groups: list[ParsedGroup] = []
-    complete = raw is not None
-    total = 0
+    all_members_known = raw is not None
+    node_count = 0
     for index, raw_group in enumerate(ensure_list(raw)):
         group_loc = (*loc, index) if isinstance(raw, list) else loc
         group = read(raw_group, group_loc)
         if group is None or not group.members_known:
-            complete = False
+            all_members_known = False
         if group is not None:
-            total += len(group.members)
-            if total > MAX_NODES:
+            node_count += len(group.members)
+            if node_count > MAX_NODES:
                 text = (
-                    f"the network reaches {total:,} nodes here, and the limit is {MAX_NODES:,}: lower 'count'"
+                    f"the network reaches {node_count:,} nodes here, and the limit is {MAX_NODES:,}: "
+                    "lower 'count'"
                 )
                 context.report.add(group_loc, text)
                 return tuple(groups), False
@@ -159,8 +160,8 @@ def read_groups(
     if all_are_parsed and all(parsed.validated and parsed.validated.helper for parsed in groups):
         text = "every group is a helper: remove 'helper' from the nodes under test"
         context.report.add((*groups[0].loc, "helper"), text, key=True)
-        complete = False
-    return tuple(groups), complete
+        all_members_known = False
+    return tuple(groups), all_members_known
 
 
 def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:

@@ -104,10 +104,8 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
     try:
         if source == "terraform":
             state = TerraformState(**source_settings)
-            origin, machines = (
-                state.path,
-                terraform.read(resolve_path(state.path, source_loc, context), state),
-            )
+            origin = state.path
+            machines = terraform.read(resolve_path(state.path, source_loc, context), state)
         else:
             service = ConsulService(**source_settings)
             origin, machines = consul.read(service, _consul_token(service, source_loc, context))
@@ -151,10 +149,8 @@ def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
         text = "the token is sent only to the Consul address in the environment: set CONSUL_HTTP_ADDR="
         raise InventoryError(f"{text}{service.address}")
     if service.token.env is not None:
-        origin, value = (
-            f"environment variable {service.token.env}",
-            os.environ.get(service.token.env, "").strip(),
-        )
+        origin = f"environment variable {service.token.env}"
+        value = os.environ.get(service.token.env, "").strip()
     else:
         path = resolve_path(str(service.token.file), (*loc, "token", "file"), context)
         origin = str(path)
@@ -213,12 +209,11 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
     # A host with unknown connection settings is an error only if it gets a node, or if it is the first host
     # of a selector.
     first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
-    if unusable := next(
-        (host for host in (*selected[:count], *first_of_each) if host in context.unusable_hosts), None
-    ):
+    required_hosts = (*selected[:count], *first_of_each)
+    if unusable := next((host for host in required_hosts if host in context.unusable_hosts), None):
         context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
     assigned = tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
-    position = context.report.value_position(loc[:-1])
+    position = context.report.value_position(loc[:-1])  # of the group
     if count < len(selected):
         context.report.notes.append(
             f"{position.file}:{position.line}: warning: 'count' is {count}, "

@@ -51,11 +51,9 @@ def schema() -> Schema:
     )
     defs: Schema = generated["$defs"]
     def_names = {model: refs[(model, "validation")]["$ref"].rsplit("/", 1)[1] for model in models}
-    _add_descriptions(
-        defs,
-        {cls.__name__: cls for cls in _referenced_models(models)}
-        | {name: model for model, name in def_names.items()},
-    )
+    model_by_def_name = {cls.__name__: cls for cls in _referenced_models(models)}
+    model_by_def_name |= {name: model for model, name in def_names.items()}
+    _add_descriptions(defs, model_by_def_name)
     _allow_short_forms(defs, fault_classes, predicate_classes, def_names)
     defs["that"] = _condition_schema(predicate_classes, def_names)
     defs["step"] = _step_schema(defs.pop(def_names[StepFields]), fault_classes, def_names)
@@ -243,6 +241,7 @@ def _with_parameters(node: Any) -> Any:
         return [_with_parameters(item) for item in node]
     if not isinstance(node, dict):
         return node
+    # The keys under "properties" and "$defs" are names, not schema keywords, so only the values change.
     result = {
         key: {name: _with_parameters(child) for name, child in value.items()}
         if key in ("properties", "$defs") and isinstance(value, dict)

@@ -120,7 +120,8 @@ def _read_source(
         return overrides.read_file(source, shown_as, problems), shown_as, source.parent
     name = file or "scenario"
     folder = Path(file).parent if file else Path()
-    return (source if isinstance(source, bytes) else source.encode("utf-8", "surrogatepass")), name, folder
+    content = source if isinstance(source, bytes) else source.encode("utf-8", "surrogatepass")
+    return content, name, folder
 
 
 def _pop_origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
@@ -189,7 +190,7 @@ def _check(
         )
         report.add(("driver",), text, key=True)
         return None, report.found
-    if document.problems and document.data == {}:
+    if document.problems and document.data == {}:  # nothing was parsed, so further errors would be noise
         return None, report.found
     substitution = _build_substitution(assembly, params, report)
     data = substitution.document(document.data)
@@ -267,10 +268,9 @@ def _parameter_texts(
 ) -> dict[str, str]:
     """Return the parameters' values as written, before YAML converted them to numbers."""
     # The ``--param`` values in ``params`` win.
-    texts = {name: assembly.document.scalar_texts.get(("parameters", name)) for name in values}
-    return {
-        name: text for name, text in {**texts, **params}.items() if name in values and isinstance(text, str)
-    }
+    file_texts = {name: assembly.document.scalar_texts.get(("parameters", name)) for name in values}
+    texts = {**file_texts, **params}
+    return {name: text for name, text in texts.items() if name in values and isinstance(text, str)}
 
 
 def _report_unused(

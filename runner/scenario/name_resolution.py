@@ -64,12 +64,12 @@ def collect_names(
     """
     names = Names(units=units, complete=complete)
     kind_by_name: dict[str, str] = {}
-    by_group: dict[str, tuple[str, ...]] = {}
+    members_by_group: dict[str, tuple[str, ...]] = {}
     for group in groups:
         group_loc = (*group.loc, "group") if group.named else group.loc
         if group.named:
             _register_name(group.name, "group", group_loc, kind_by_name, names, context)
-        by_group[group.name] = (*by_group.get(group.name, ()), *group.members)
+        members_by_group[group.name] = (*members_by_group.get(group.name, ()), *group.members)
         # A single node may have the name of its own group.
         clashes = [
             member
@@ -88,8 +88,8 @@ def collect_names(
         elif group.members and (group.members[0] in RESERVED | AMOUNTS or group.members[0] in CLOCK_UNITS):
             context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a reserved word")
         kind_by_name.update({member: "node" for member in group.members if member not in kind_by_name})
-    names.groups = by_group
-    names.nodes = frozenset(member for members in by_group.values() for member in members)
+    names.groups = members_by_group
+    names.nodes = frozenset(member for members in members_by_group.values() for member in members)
     names.zones = frozenset(
         zone for group in groups if group.validated is not None for zone in group.validated.zones if zone
     )

@@ -101,7 +101,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             return discovery.read_discovered(raw_group, group_loc, group_model, raw, context)
         return read_group(raw_group, group_loc, driver, context)
 
-    groups, all_read = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
+    groups, all_members_known = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
     groups = read_participants(raw, loc, groups, context)
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
@@ -117,7 +117,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     _check_keys(raw, loc, driver or "", context)
     if group_model is not None:
         discovery.check_groups(groups, context)
-    complete = driver in DRIVERS and all_read and bool(groups)
+    complete = driver in DRIVERS and all_members_known and bool(groups)
     will_be_discovered = group_model is not None and bool(groups)
     all_groups_are_valid = all(group.validated is not None for group in groups)
     network = None
@@ -202,6 +202,7 @@ def _read_units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Co
         )
     if raw is None:
         return units
+    # The model wraps the key ``units``, so its path is that of the network.
     fields = validate_model(_UnitFields, {"units": raw}, loc[:-1], context.report)
     unresolved = dict(fields.units) if fields is not None else {}
     for name in list(unresolved):

@@ -44,10 +44,9 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
         for node in pool.nodes
     }
     # The names of the group's lists and of the topology's neighbours are variables too.
+    topology_variables = [topology.VARIABLE] if network.topology else []
     for name, values in all_nodes.items():
-        values |= dict.fromkeys(
-            [*group_by_node[name].lists, *([topology.VARIABLE] if network.topology else [])], ""
-        )
+        values |= dict.fromkeys([*group_by_node[name].lists, *topology_variables], "")
     for parsed, group in zip(groups, network.groups, strict=True):
         for key, text in _texts_with_variables(group):
             problems = (
@@ -99,7 +98,8 @@ def _variable_problem(
     """
     for match in _TOKEN.finditer(text):
         tree = arithmetic.parse(match["arithmetic"] or "")
-        name = match["name"]
+        name, partner_variable = match["name"], match["part"]  # ``$name`` or ``$name.part``
+        partner_key = f"{name}."
         if tree is not None:
             try:
                 arithmetic.evaluate(tree, values)
@@ -108,15 +108,14 @@ def _variable_problem(
                 return f"cannot compute '{match[0]}' for {values['name']}: {reason}"
         elif name in values or name in pool.participants.nodes:
             continue
-        elif name in pool.participants.layers and not match["part"]:
+        elif name in pool.participants.layers and not partner_variable:
             return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"
-        elif name in pool.participants.layers and f"{name}." not in values:
+        elif name in pool.participants.layers and partner_key not in values:
             return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
-        elif name in pool.participants.layers and match["part"] not in all_nodes[values[f"{name}."]]:
-            partner_variables = [
-                f"${name}.{key}" for key in all_nodes[values[f"{name}."]] if not key.endswith(".")
-            ]
-            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], partner_variables)}"
+        elif name in pool.participants.layers and partner_variable not in all_nodes[values[partner_key]]:
+            partner_values = all_nodes[values[partner_key]]
+            available = [f"${name}.{key}" for key in partner_values if not key.endswith(".")]
+            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], available)}"
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
     return None

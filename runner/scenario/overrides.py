@@ -133,8 +133,8 @@ def _include_network_file(
 def _graft(document: Document, loc: Loc, inner: Document) -> None:
     """Insert another document's data and positions at ``loc``, whose parent must exist.
 
-    Besides the positions of values and keys, it copies the scalars' source texts (``words``) and trailing
-    comments (``cut``).
+    Besides the positions of values and keys, it copies the scalars' source texts and trailing comments
+    (``cut``).
     """
     _drop_positions(document, loc)
     parent = document.data
@@ -256,19 +256,19 @@ def parameters_of(
     raw = data.get("parameters") if isinstance(data, dict) else None
     values = dict(raw) if isinstance(raw, dict) else {}
     positions = {name: assembly.document.where(("parameters", name)) for name in values}
-    for name, text in overrides.items():
+    for name, value in overrides.items():
         option = f"--param {name}"
         if name not in values:
             assembly.problem(
                 Position(option), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )
             continue
-        if isinstance(text, str):
-            parsed = value_of(text, option)
+        if isinstance(value, str):  # text from the command line is parsed as YAML
+            parsed = value_of(value, option)
             assembly.document.problems.extend(parsed.problems)
             if parsed.data is None and not parsed.problems:
                 assembly.problem(Position(option), "no value: write NAME=VALUE")
-            text = parsed.data
-        if text is not None:
-            values[name], positions[name] = text, Position(option)
+            value = parsed.data
+        if value is not None:
+            values[name], positions[name] = value, Position(option)
     return values, positions

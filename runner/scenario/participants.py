@@ -117,6 +117,7 @@ def _check_declaration(
             raise _Invalid(f"several groups are called '{name}': give each a name of its own")
         if any(group.name == name and group.validated and group.validated.helper for group in groups):
             raise _Invalid(f"group '{name}' is a helper, which belongs to no participant: remove 'helper'")
+    # With ``label``, one group is enough: several of its nodes can name the same participant.
     if len(fields.of) < 2 and not (fields.of and fields.label):
         raise _Invalid("a participant has at least two clients: list their groups, such as [el, cl]")
     if fields.consensus is not None and fields.consensus not in fields.of:
@@ -136,7 +137,8 @@ def _participants_by_position(
     participant. The first group determines the number of participants.
     """
     nodes_per_participant = Counter(listed)
-    participant_count = len(layers[listed[0]].members) // nodes_per_participant[listed[0]] or 1
+    first_group = listed[0]
+    participant_count = max(1, len(layers[first_group].members) // nodes_per_participant[first_group])
     for name, group in layers.items():
         if len(group.members) != participant_count * nodes_per_participant[name]:
             raise _Invalid(
@@ -191,10 +193,10 @@ def _assign(
             participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
         }
         zones = group_zones | zones
-        missing = [participant for participant in numbers[name] if participant not in stakes]
-        if staked_groups and missing:
+        without_stake = [participant for participant in numbers[name] if participant not in stakes]
+        if staked_groups and without_stake:
             raise _Invalid(
-                f"participant {missing[0]} has no node in '{staked_groups[0]}' to read its stake from: "
+                f"participant {without_stake[0]} has no node in '{staked_groups[0]}' to read its stake from: "
                 "set 'stake' on a group that all participants have"
             )
     return {

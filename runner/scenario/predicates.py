@@ -113,7 +113,8 @@ def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
     """Resolve a reference to ``define``. Each definition is parsed once, at its own position."""
     context.used_definitions.add(name)
     if name in context.open_definitions:
-        cycle = " → ".join([*context.open_definitions[context.open_definitions.index(name) :], name])
+        cycle_start = context.open_definitions.index(name)
+        cycle = " → ".join([*context.open_definitions[cycle_start:], name])
         context.report.add(loc, f"'{name}' has a circular definition: {cycle}")
         return None
     if name not in context.definitions:

@@ -66,14 +66,16 @@ class _TimeResolver:
         at = parsed.step.at if parsed.step is not None else None
         if at is None or at.anchor not in ("start", "end"):
             return None
-        other = self.names.steps.get(split_occurrence(at.name)[0])
+        step_name, _occurrence = split_occurrence(at.name)
+        other = self.names.steps.get(step_name)
         return other if other is not parsed else None
 
     def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
         """Report a cycle of ``at`` references, and mark the times of its steps as unknown."""
-        cycle = " → ".join([*names[names.index(first.name) :], first.name])
+        steps_in_cycle = names[names.index(first.name) :]
+        cycle = " → ".join([*steps_in_cycle, first.name])
         self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {cycle}")
-        self.known.update(dict.fromkeys(names[names.index(first.name) :]))
+        self.known.update(dict.fromkeys(steps_in_cycle, None))
 
     def _compute_times(self, parsed: ParsedStep, step: Step) -> Times | None:
         """Compute a step's times once its anchor's are known; report a start before the steady state."""
@@ -90,7 +92,7 @@ class _TimeResolver:
             return None
         length, exact_length = self.length(step)
         end = None if length is None else start + length
-        return Times(start, end, exact, exact and exact_length)
+        return Times(start, end, exact_start=exact, exact_end=exact and exact_length)
 
     def length(self, step: Step) -> tuple[float | None, bool]:
         """Return a step's minimum duration, including repeats, and whether it is exact.
@@ -150,13 +152,13 @@ class _TimeResolver:
 
         The end of a fault that runs outside the agents (``beside``) is not known in advance.
         """
-        # ``offset_s`` is the time from the step's first occurrence to the one that is referred to.
-        offset_s = 0.0
+        # The time from the step's first occurrence to the one that is referred to.
+        occurrence_offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
-            offset_s = (occurrence - 1) * (self.seconds(step.repeat.every) or 0.0)
+            occurrence_offset_s = (occurrence - 1) * (self.seconds(step.repeat.every) or 0.0)
         if time_spec.anchor == "start":
-            return times.start + offset_s + plus_s, times.exact_start
+            return times.start + occurrence_offset_s + plus_s, times.exact_start
         if step is not None and step.fault.beside and time_spec.sign < 0:
             text = (
                 f"'{time_spec}': the end of '{time_spec.name}' ({other.kind}) is not known in advance: use a "
@@ -173,7 +175,7 @@ class _TimeResolver:
         if occurrence is not None and step is not None and step.repeat is not None:
             # ``times.end`` is the end of the last occurrence, so go back to the end of the first.
             repeats_s = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
-            return times.end - repeats_s + offset_s + plus_s, times.exact_end
+            return times.end - repeats_s + occurrence_offset_s + plus_s, times.exact_end
         return times.end + plus_s, times.exact_end
 
 

@@ -45,17 +45,14 @@ def read_topology(
         names = vertices(topology, describe_nodes(network))
         if topology.file is not None:
             loc = (*loc, "file")
-            topology = _with_file(
-                topology, _read_file(resolve_path(topology.file, loc, context), names), names
-            )
+            graph = _read_file(resolve_path(topology.file, loc, context), names)
+            topology = _with_file(topology, graph, names)
             # Store the edges in place of the file name.
-            raw["topology"] = {key: value for key, value in settings.items() if key != "file"} | {
-                "edges": topology.edges
-            }
+            other_settings = {key: value for key, value in settings.items() if key != "file"}
+            raw["topology"] = other_settings | {"edges": topology.edges}
             return topology
-        _check_names(
-            (name for node, peers in (topology.edges or {}).items() for name in (node, *peers)), names
-        )
+        endpoints = (name for node, peers in (topology.edges or {}).items() for name in (node, *peers))
+        _check_names(endpoints, names)
     except ValueError as error:
         context.report.add(loc, f"topology: {error}")
         return None
@@ -89,8 +86,9 @@ def _read_file(path: Path, names: Sequence[str]) -> GraphFile:
     except OSError as error:
         raise ValueError(f"cannot read '{path}': {error.strerror}") from None
     graph = parse_graph(text, frozenset(names))
-    if not 0 < (count := sum(map(len, graph.edges.values()))) <= MAX_FILE_EDGES:
-        raise ValueError(f"the file must have 1 to {MAX_FILE_EDGES:,} edges, not {count:,}")
+    edge_count = sum(map(len, graph.edges.values()))
+    if not 0 < edge_count <= MAX_FILE_EDGES:
+        raise ValueError(f"the file must have 1 to {MAX_FILE_EDGES:,} edges, not {edge_count:,}")
     return graph
 
 

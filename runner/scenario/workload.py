@@ -141,7 +141,8 @@ def _read_one_workload(
     if send is None:
         return None
     # A client program receives the keys on its input. Any other request needs a variable to be unique.
-    if (find or read) and send.program == () and preset is None and "$" not in request_text(send):
+    needs_variable = (find or read) and send.program == () and preset is None
+    if needs_variable and "$" not in request_text(send):
         text = "every request would be the same, so no write could be read back: put '$key' in the request"
         context.report.add((*loc, "send"), text)
     return Workload(
@@ -251,19 +252,21 @@ def _read_custom_lookup(
     ``key`` is ``find`` or ``read``.
     """
     request = parse_request(fields, raw[key], (*loc, key), context)
-    if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
+    if request is None:
+        return None
+    if ("$hash" in request_text(request)) != (request.hash is not None):
         text = (
             "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
             "hash, such as getblockhash"
         )
         context.report.add((*loc, key), text, key=True)
-    if request is not None and not request.program and "$key" not in request_text(request):
+    if not request.program and "$key" not in request_text(request):
         if key == "read":
             context.report.add((*loc, key), "the 'read' request must contain '$key'", key=True)
         elif not request.by_height:
             text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
-    value_in_block = request.value if request is not None and request.by_height else None
+    value_in_block = request.value if request.by_height else None
     if value_in_block is not None and (
         value_in_block.json_path or not re.match(r"\$key(?!_base64|_hex)", value_in_block.text)
     ):

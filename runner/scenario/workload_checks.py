@@ -82,12 +82,11 @@ def _unsupported_reason(predicate: WorkloadPredicate, workloads: Sequence[Worklo
     for workload in workloads:
         if workload.find is None:
             return f"the writes of workload '{workload.name}' cannot be read back: give it a 'find'"
-        by_program = predicate.name == "nothing_twice" and workload.find.program
-        if predicate.name in ("included", "nothing_twice") and not (
-            workload.find.by_height or (by_program and workload.find.counts)
-        ):
+        program_could_count = predicate.name == "nothing_twice" and workload.find.program
+        needs_blocks = predicate.name in ("included", "nothing_twice")
+        if needs_blocks and not (workload.find.by_height or (program_could_count and workload.find.counts)):
             remedy = "which is read back by key: use a 'find' that reads blocks by their '$height'"
-            if by_program:
+            if program_could_count:
                 remedy += ", or whose program reports 'KEY twice' ('counts: true')"
             return f"'{predicate.name}' cannot be evaluated for workload '{workload.name}', {remedy}"
     return ""

@@ -45,11 +45,11 @@ def _anchor(index: JournalIndex, time_spec: Moment) -> float:
     if time_spec.anchor not in ("start", "end"):
         raise SelectionError(f"invalid time '{time_spec}' for a stored run: {TIME_FORMS}")
     occurrences = index.occurrences.values()
-    require_known(
-        "step",
-        [time_spec.name],
-        dict.fromkeys(name for occurrence in occurrences for name in (occurrence.step, occurrence.name)),
+    # A time may refer to a step, or to one of its occurrences.
+    known_names = dict.fromkeys(
+        name for occurrence in occurrences for name in (occurrence.step, occurrence.name)
     )
+    require_known("step", [time_spec.name], known_names)
     matching = [
         occurrence for occurrence in occurrences if time_spec.name in (occurrence.step, occurrence.name)
     ]

@@ -44,12 +44,13 @@ class Bitset:
         return bool(self._blocks)
 
     def __contains__(self, number: int) -> bool:
-        return bool(self._blocks.get(number // BITS, 0) >> number % BITS & 1)
+        block, bit = divmod(number, BITS)
+        return bool((self._blocks.get(block, 0) >> bit) & 1)
 
     def __iter__(self) -> Iterator[int]:
         for block, bits in sorted(self._blocks.items()):
             while bits:
-                lowest = bits & -bits
+                lowest = bits & -bits  # isolates the lowest set bit
                 yield block * BITS + lowest.bit_length() - 1
                 bits ^= lowest
 

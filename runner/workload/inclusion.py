@@ -21,6 +21,7 @@ def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
     """
     if within_s not in load.included:
         seconds = int(load.stopped - load.started_at) + 1
+        # One column per field of ``Inclusion``. Each has a leading 0: the count before the first second.
         columns = [[0] * (seconds + 1) for _ in range(4)]
         for stream in load.streams.values():
             _count_stream(load, stream, within_s, columns)
@@ -36,12 +37,12 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     ``load.block_seen_ms``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the
     time that the read-back allows.
     """
-    found_ms, earliest_ms = (
+    seen_ms, absent_ms = (
         by_stream.get(stream.number, array("I")) for by_stream in (load.block_seen_ms, load.block_absent_ms)
     )
     # Pad both arrays with zeros, which mean "never found", to one entry per request.
-    found_ms, earliest_ms = (
-        ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (found_ms, earliest_ms)
+    seen_ms, absent_ms = (
+        ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (seen_ms, absent_ms)
     )
     read_back_completed = any(result is True for result in (load.read_back or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
@@ -49,21 +50,25 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         min(load.until, load.stopped + load.within + SEEN_S) if load.has_final_audit else load.until
     )
     for second in range(len(columns[0]) - 1):
+        # The requests numbered from ``first`` up to, but excluding, ``stop`` were scheduled in this second.
         first = stream.from_(load.started_at + second)
         stop = min(stream.from_(load.started_at + second + 1), stream.sent)
         if first >= stop:
             continue
         unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
-        acked = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)
-        included_ms = found_ms[first:stop]
-        limit_ms = (stream.due(first) - load.started_at + within_s) * 1000  # the first write's deadline
+        is_acknowledged = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)
+        seen_slice_ms = seen_ms[first:stop]
+        first_deadline_ms = (stream.due(first) - load.started_at + within_s) * 1000
         interval_ms = stream.every * 1000
         # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
         # acknowledged writes. A write that was never found has the time 0, so it is subtracted.
-        not_found = sum(compress(map((0).__eq__, included_ms), acked))
-        certain = sum(compress(map(le, included_ms, count(limit_ms, interval_ms)), acked)) - not_found
-        possible = sum(compress(map(le, earliest_ms[first:stop], count(limit_ms, interval_ms)), acked))
+        not_found = sum(compress(map((0).__eq__, seen_slice_ms), is_acknowledged))
+        seen_by_deadline = map(le, seen_slice_ms, count(first_deadline_ms, interval_ms))
+        certain = sum(compress(seen_by_deadline, is_acknowledged)) - not_found
+        last_absent_by_deadline = map(le, absent_ms[first:stop], count(first_deadline_ms, interval_ms))
+        possible = sum(compress(last_absent_by_deadline, is_acknowledged))
         if read_back_completed and stream.due(stop - 1) + within_s + SEEN_S < read_back_end:
             possible -= not_found  # The read-back lasted long enough to have found these writes.
-        for column, amount in zip(columns, (sum(acked), certain, possible, unrecorded), strict=True):
+        amounts = (sum(is_acknowledged), certain, possible, unrecorded)
+        for column, amount in zip(columns, amounts, strict=True):
             column[second + 1] += amount

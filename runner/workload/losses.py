@@ -29,9 +29,9 @@ def _classify_missing(load: WorkloadHistory) -> MissingWrites:
     unread: dict[str, str] = {}
     empty = Bitset()
     for reader in load.running_readers:
-        result = (load.read_back or {}).get(reader, "its host did not report")
-        if result is not True:
-            unread[reader] = str(result or "not all writes could be read")
+        completed_or_reason = (load.read_back or {}).get(reader, "its host did not report")
+        if completed_or_reason is not True:
+            unread[reader] = str(completed_or_reason or "not all writes could be read")
         read_back = load.node_read_backs.get(reader, NodeReadBack())
         for stream in load.streams.values():
             absent = stream.acknowledged - read_back.found.get(stream.number, empty)
@@ -58,7 +58,8 @@ def _pending_writes(
 ) -> Bitset:
     """Return the missing writes that a node's chain has not had enough blocks or time to include."""
     # Writes acknowledged during the last few blocks may still be waiting for inclusion.
-    pending = _acknowledged_since(missing, stream, read_back.passed(_inclusion_blocks(load)), load.timeout)
+    last_blocks_began = read_back.passed(_inclusion_blocks(load))
+    pending = _acknowledged_since(missing, stream, last_blocks_began, load.timeout)
     # Old journals have no final re-read of the chain (the audit).
     if not load.has_final_audit:
         return pending
@@ -78,7 +79,8 @@ def _pending_writes(
                 if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.started_at)
             )
     # Writes in blocks that have not reached the confirmation depth are pending too.
-    return pending | missing & read_back.unconfirmed.get(stream.number, Bitset())
+    unconfirmed = missing & read_back.unconfirmed.get(stream.number, Bitset())
+    return pending | unconfirmed
 
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:
@@ -105,7 +107,8 @@ def _acknowledged_since(absent: Bitset, stream: Stream, since: float, timeout: f
     first_uncertain, first_due_after = (stream.from_(max(t, stream.first)) for t in (since - timeout, since))
     borderline = absent & Bitset([(first_uncertain, first_due_after)])
     acknowledged_late = Bitset((n, n) for n in borderline if stream.acknowledged_at(n) >= since)
-    return acknowledged_late | absent & Bitset([(first_due_after, max(first_due_after, stream.sent))])
+    due_after = absent & Bitset([(first_due_after, max(first_due_after, stream.sent))])
+    return acknowledged_late | due_after
 
 
 def union(of: Mapping[str, WritesByStream]) -> dict[int, Bitset]:
@@ -138,6 +141,7 @@ def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> 
 
 
 def _with_acknowledgement_times(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int, int]]:
+    """Iterate over a stream's writes as (acknowledgement time, stream number, request number)."""
     return ((stream.acknowledged_at(n), stream.number, n) for n in numbers)
 
 

@@ -36,7 +36,8 @@ def upgrade(
         if "causes" in row:  # already in the current format
             continue
         # An old reason begins with the time of the violation: "at 12.5 s: …".
-        if match := re.match(_TIME, reason := str(row.get("reason", ""))):
+        reason = str(row.get("reason", ""))
+        if match := re.match(_TIME, reason):
             row["failed_s"] = float(match[1])
         if row["verdict"] == "violated":
             row["causes"] = [asdict(cause) for cause in _causes(reason, conditions(row), prefixes)]
@@ -59,7 +60,7 @@ def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str
             causes.append(replace(cause, kind="unresponsive"))
         else:
             workload_causes = [
-                replace(cause, workload=name, key=key[0]) for name, key in key_matches.items() if key
+                replace(cause, workload=name, key=match[0]) for name, match in key_matches.items() if match
             ]
             causes += workload_causes or [cause]
     return causes

@@ -22,7 +22,10 @@ def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[di
     # The axis ends 5% after the longest time, and spans at least a second.
     scale = Scale(0.0, max(1.0, 1.05 * longest))
     rows = [
-        {"name": name, "dots": [_dot(scale, *key, times[key]) for key in sorted(times)]}
+        {
+            "name": name,
+            "dots": [_dot(scale, seconds, style, times[seconds, style]) for seconds, style in sorted(times)],
+        }
         for name, times in found.items()
         if times
     ]
@@ -31,6 +34,7 @@ def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[di
 
 def _dot(scale: Scale, seconds: float, kind: str, names: Sequence[str]) -> dict[str, Any]:
     """Return a dot's position, tooltip and size, which grows with the root of the number of names."""
-    size = round(min(24.0, 7 + 2.5 * (len(names) - 1) ** 0.5), 1)
+    min_size, max_size = 7, 24.0
+    size = round(min(max_size, min_size + 2.5 * (len(names) - 1) ** 0.5), 1)
     title = f"{format_duration(seconds)}: {format_names(names, MAX_NAMES)}"
     return {"left": scale.left(seconds), "size": size, "kind": kind, "title": title}

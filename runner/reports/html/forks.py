@@ -47,7 +47,8 @@ class ForkTracker:
                 )
                 return assigned
         # All nodes are on one chain. They keep their fork ID if they already share one.
-        if len(previous_ids := set(map(self._last_ids.get, heads))) == 1 and None not in previous_ids:
+        previous_ids = {self._last_ids.get(name) for name in heads}
+        if len(previous_ids) == 1 and None not in previous_ids:
             return dict.fromkeys(heads, previous_ids.pop())
         assigned = self._assign_ids([list(heads)])
         self._last_ids.update({name: fork_id for name, fork_id in assigned.items() if fork_id is not None})
@@ -61,30 +62,33 @@ class ForkTracker:
         """
         top_height = max(height for height, _ in tips.values())
         near_chains = {
-            name: ledger.reported_chain(name, tip, LAG, since)
-            for name, tip in tips.items()
-            if top_height - tip[0] <= MAX_BEHIND
+            name: ledger.reported_chain(name, tips[name], LAG, since)
+            for name, (height, _) in tips.items()
+            if top_height - height <= MAX_BEHIND
         }
         main, *others = branches(near_chains)
         # A branch without an observed conflict may be part of the main chain.
         forks = [main, *(branch for branch in others if main.fork(branch) is not None)]
         assigned = self._assign_ids([branch.nodes for branch in forks])
-        chains = [
+        fork_chains = [
             ledger.reported_chain(branch.nodes[0], tips[branch.nodes[0]], LAG, since) for branch in forks
         ]
         for node, (height, digest) in tips.items():
             if node not in near_chains:
-                # The first node of each matching fork, whose ID the lagging node takes.
-                matching_forks = (
+                # The first node of each fork that has the lagging node's tip. The node takes its ID.
+                fork_representatives = (
                     branch.nodes[0]
-                    for branch, chain in zip(forks, chains, strict=True)
+                    for branch, chain in zip(forks, fork_chains, strict=True)
                     if chain.at(height) == digest
                 )
-                assigned[node] = assigned.get(next(matching_forks, ""))
+                assigned[node] = assigned.get(next(fork_representatives, ""))
         return {name: assigned.get(name) for name in tips}
 
     def _assign_ids(self, forks: list[list[str]]) -> dict[str, int | None]:
-        """Give each chain fork the ID that most of its nodes had before, the largest fork first."""
+        """Return node → fork ID. ``forks`` lists the nodes of each fork, the largest fork first.
+
+        Each fork in turn takes the ID that most of its nodes had before, among the IDs that are still free.
+        """
         taken: set[int] = set()
         assigned: dict[str, int | None] = {}
         for nodes in forks:

@@ -45,12 +45,14 @@ class LogClock:
         timestamp is corrected for skew, and a line without one follows the previous line or restart.
         """
         # ``growth`` has (log size, start, end): the log grew to that size between those times.
+        # Find the first entry in which the log is larger than the line's offset.
         index = bisect_right(self.growth, (offset, inf))
         if index < len(self.growth):
             _, start, end = self.growth[index]
             stamped = self._time_from_timestamp(line, start)
             t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
         else:
+            # ``starts`` has (log size, time). Find the node's last start before the line.
             start_count = bisect_right(self.starts, (offset, inf))
             _, started_at = self.starts[start_count - 1] if start_count else (0, 0.0)
             earliest = max(self._latest, started_at)
@@ -67,26 +69,28 @@ class LogClock:
     def _crash_time(self, offset: int, line: str) -> float | None:
         """Date a panic, which has no timestamp, by the exit that follows it. Return None for other lines."""
         # ``crashes`` and ``starts`` have the (log size, time) of each unexpected exit and each start.
-        t = next((t for size, t in self.crashes if offset < size), None)
+        crashed_at = next((t for size, t in self.crashes if offset < size), None)
         # If the node restarted between the line and that exit, the line is from an earlier process.
-        if t is None or any(offset < size and started < t for size, started in self.starts):
+        if crashed_at is None or any(offset < size and started < crashed_at for size, started in self.starts):
             return None
-        return t if FATAL.search(line) else None
+        return crashed_at if FATAL.search(line) else None
 
     def _time_from_timestamp(self, line: str, earliest: float) -> float | None:
         """Return the first time from ``earliest`` at which the node's clock showed the line's timestamp."""
         if not (match := TIME_OF_DAY.search(line, 0, _PREFIX_CHARS)):
             return None
         # Only minutes and seconds are read, because the comparison is modulo ``ZONE_STEP_S``.
-        stamp_s = 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}") - self.epoch
+        minutes, seconds, decimals = match.groups()
+        stamp_s = 60 * int(minutes) + float(f"{seconds}.{decimals or 0}") - self.epoch
         # Try each period of constant clock skew, from the one that contains ``earliest``.
-        for index in range(max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1), len(self.skews)):
-            since, skew = self.skews[index]
-            lower_bound = max(earliest, since) - SLACK_S
+        first_period = max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1)
+        for index in range(first_period, len(self.skews)):
+            period_start, skew_s = self.skews[index]
+            lower_bound = max(earliest, period_start) - SLACK_S
             # The time until the skewed clock next shows the timestamp. Half a period or more suggests that
             # the timestamp lies in the past.
-            delay_s = (stamp_s - skew - lower_bound) % ZONE_STEP_S
-            until = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
-            if lower_bound + delay_s <= until and delay_s < ZONE_STEP_S / 2:
+            delay_s = (stamp_s - skew_s - lower_bound) % ZONE_STEP_S
+            period_end = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
+            if lower_bound + delay_s <= period_end and delay_s < ZONE_STEP_S / 2:
                 return lower_bound + delay_s
         return None

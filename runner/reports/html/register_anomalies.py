@@ -32,9 +32,8 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
         ]
         # Replace the middle of a long history with one step that counts the omitted operations.
         if (hidden := len(steps) - MAX_STEPS) > 1:
-            steps[MAX_STEPS // 2 : -MAX_STEPS // 2] = [
-                (steps[MAX_STEPS // 2][0], f"{hidden} more operations")
-            ]
+            first_hidden_at, _ = steps[MAX_STEPS // 2]
+            steps[MAX_STEPS // 2 : -MAX_STEPS // 2] = [(first_hidden_at, f"{hidden} more operations")]
         steps.append((anomaly.t - index.start, PROBLEMS[anomaly.kind]))
         return {"key": anomaly.key, "kind": "non-linearizable", "subject": "key", "steps": steps}
     return None

@@ -51,14 +51,14 @@ class Anomalies:
         A step is (seconds since ``zero``, text). ``zero`` is the steady state on the run's clock.
         """
         histories = []
-        for stream, number, end, outcome in islice(self._outcomes(), MAX_HISTORIES):
-            sent = stream.due(number) - zero
-            steps = [(sent, f"sent to {stream.node}"), *_fault_steps(faults, sent, end - zero)]
+        for stream, number, anomaly_at, anomaly_text in islice(self._outcomes(), MAX_HISTORIES):
+            sent_at = stream.due(number) - zero
+            steps = [(sent_at, f"sent to {stream.node}"), *_fault_steps(faults, sent_at, anomaly_at - zero)]
             # Outcome codes from ``ACKNOWLEDGED`` upwards encode the latency of an acknowledged request.
             if number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED:
                 latency = format_latency(latency_ms(stream.outcomes[number]))
                 steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {latency}"))
-            steps = [*sorted(steps, key=lambda step: step[0]), (end - zero, outcome)]
+            steps = [*sorted(steps, key=lambda step: step[0]), (anomaly_at - zero, anomaly_text)]
             histories.append({"key": self.load.key(stream.number, number), "kind": self.kind, "steps": steps})
         return histories
 
@@ -92,23 +92,23 @@ class Anomalies:
                 text = f"read at {read.reader}: {result}{more}"
                 yield self._stream(read.stream), read.number, read.t, text
         # Reader → stream → the numbers of the affected writes. Empty for stale reads.
-        writes = self._writes()
-        for _, stream, number in self._in_order(union(writes)):
+        affected_by_reader = self._writes()
+        for _, stream, number in self._in_order(union(affected_by_reader)):
             # Group the readers by what their final read-back showed for this write.
-            results: dict[str, list[str]] = defaultdict(list)
+            readers_by_result: dict[str, list[str]] = defaultdict(list)
             for reader, read_back in sorted(self.load.node_read_backs.items()):
                 is_found = number in read_back.found.get(stream, ())
-                if is_found and number not in writes.get(reader, {}).get(stream, ()):
-                    results["present"].append(reader)
-            for reader, by_stream in writes.items():
+                if is_found and number not in affected_by_reader.get(reader, {}).get(stream, ()):
+                    readers_by_result["present"].append(reader)
+            for reader, by_stream in affected_by_reader.items():
                 if number not in by_stream.get(stream, ()):
                     continue
                 if number in missing(self.load).wrong.get(reader, {}).get(stream, ()):
-                    results["another value"].append(reader)
+                    readers_by_result["another value"].append(reader)
                 else:
-                    results["missing" if self.kind == "lost" else "duplicated"].append(reader)
+                    readers_by_result["missing" if self.kind == "lost" else "duplicated"].append(reader)
             text = "; ".join(
-                f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(results.items())
+                f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(readers_by_result.items())
             )
             yield self._stream(stream), number, self.load.until, f"final read-back: {text}"
 

@@ -41,10 +41,7 @@ class Scale:
             (interval_s for interval_s in STEPS_S if (self.end_s - self.start_s) / interval_s <= MAX_TICKS),
             STEPS_S[-1],
         )
-        # Floor division of the negated value rounds up.
-        first_multiple = (
-            -int(-self.start_s // step_s) if self.start_s < 0 else int(-(-self.start_s // step_s))
-        )
+        first_multiple = -int(-self.start_s // step_s)  # ``start_s / step_s``, rounded up
         multiples = range(first_multiple, int(self.end_s // step_s) + 1)
         return [{"left": self.left(i * step_s), "text": f"{i * step_s:g}"} for i in multiples]
 
@@ -103,12 +100,14 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         bars.append(
             scale.bar(start, end, "fault", f"applied from {format_duration(start)} to {format_duration(end)}")
         )
-        effective = interval.get("effective_s")
-        if effective is not None:
-            healed = interval.get("healed_s")
-            bars.append(scale.bar(effective, end if healed is None else healed, "force", "verified active"))
+        effective_s = interval.get("effective_s")
+        if effective_s is not None:
+            healed_s = interval.get("healed_s")
+            bars.append(
+                scale.bar(effective_s, end if healed_s is None else healed_s, "force", "verified active")
+            )
         if number == 0:
-            first_active = start if effective is None else effective
+            first_active = start if effective_s is None else effective_s
         last_end = end
     warning = ""
     if fault.get("effective") is not True:
