@@ -57,8 +57,8 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
         except KeyError as unit:
             raise Incomparable(f"the length of {unit} is not known") from None
     if is_point(value):
-        # A point is [height, hash]. Text is compared with the hash, and a number with the height.
-        value = value[1] if isinstance(expected, str) else value[0]
+        height, block_hash = value
+        value = block_hash if isinstance(expected, str) else height
     elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
         if isinstance(expected, str):
             raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
@@ -69,9 +69,9 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     if left is None:
         raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
     satisfied = _OPERATORS[bound.op](left, right)
-    # The result also has the distance to the bound, if that is numeric, unmet and not negated.
-    has_distance = not (satisfied or bound.negated or isinstance(left, str))
-    return Comparison(satisfied != bound.negated, value, abs(left - right) if has_distance else 0.0)
+    has_distance = not satisfied and not bound.negated and not isinstance(left, str)
+    distance = abs(left - right) if has_distance else 0.0
+    return Comparison(holds=satisfied != bound.negated, value=value, missing=distance)
 
 
 def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:

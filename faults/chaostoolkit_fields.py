@@ -40,6 +40,7 @@ def _validate_seconds(value: Any) -> Any:
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     if (is_number and value > 0) or _is_variable(value):
         return value
+    # For a text such as "30s", suggest the bare number.
     match = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
     hint = f" (did you mean {match[1]}?)" if match else ""
     text = "{v} is not a Chaos Toolkit duration: write a number of seconds, without a unit{hint}"
@@ -245,9 +246,10 @@ def describe_activity(activity: Mapping[str, Any], most: int = 100) -> str:
 def local_paths(activity: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the possible paths of the activity's module or program in the scenario's directory."""
     provider = activity.get("provider", {})
-    module, path = str(provider.get("module", "")).partition(".")[0], str(provider.get("path", ""))
+    top_level_module, _, _ = str(provider.get("module", "")).partition(".")
+    path = str(provider.get("path", ""))
     if provider.get("type") == "python":
-        return (f"{module}.py", f"{module}/")
+        return (f"{top_level_module}.py", f"{top_level_module}/")
     # A program name without a slash is looked up in PATH instead.
     is_relative_path = "/" in path and path[0] not in "/~"
     return (path,) if provider.get("type") == "process" and is_relative_path else ()

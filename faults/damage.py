@@ -33,7 +33,8 @@ class Damage(Fault, Targets, kind="damage"):
 
     @model_validator(mode="after")
     def _one_kind(self) -> Damage:
-        if (self.truncate is not None) + (self.flip is not None) + self.restore != 1:
+        kinds_given = [self.truncate is not None, self.flip is not None, self.restore]
+        if sum(kinds_given) != 1:
             raise ValueError("give exactly one of 'truncate', 'flip' and 'restore: true'")
         if self.restore and self.files != "*":
             raise ValueError("'restore' replaces the whole data folder: remove 'files'")
@@ -51,7 +52,8 @@ class Damage(Fault, Targets, kind="damage"):
         chosen = super().choose(pool)
         if not self.flip:
             return chosen
-        return replace(chosen, draws={"seed": {n: float(pool.rng.randrange(10**6)) for n in chosen.targets}})
+        seeds = {node: float(pool.rng.randrange(10**6)) for node in chosen.targets}
+        return replace(chosen, draws={"seed": seeds})
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Mark the targets as down and damaged."""

@@ -45,6 +45,8 @@ def _json_texts(items: Iterable[Any]) -> set[str]:
 
 def _abbreviate(texts: list[str]) -> str:
     """Join the first few members, each truncated, and count the others."""
-    shown = [t if len(t) <= _SHOWN_LENGTH else t[:_SHOWN_LENGTH] + "…" for t in texts[:_SHOWN_MEMBERS]]
+    shown = [
+        text if len(text) <= _SHOWN_LENGTH else text[:_SHOWN_LENGTH] + "…" for text in texts[:_SHOWN_MEMBERS]
+    ]
     more = len(texts) - len(shown)
     return ", ".join(shown) + (f" (+{more} more)" if more else "")

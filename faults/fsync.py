@@ -40,7 +40,8 @@ class Fsync(Fault, Targets, kind="fsync"):
 
     @model_validator(mode="after")
     def _one_effect(self) -> Fsync:
-        if (self.delay is not None) + self.stall + self.fail != 1:
+        effects_given = [self.delay is not None, self.stall, self.fail]
+        if sum(effects_given) != 1:
             raise ValueError("give exactly one of 'delay', 'stall: true' and 'fail: true'")
         if self.delay is not None and (self.delay.unit not in ("ms", "s", "m", "h") or self.delay.value <= 0):
             raise ValueError("'delay' must be a positive time in ms, s, m or h, such as 200ms")

@@ -55,8 +55,11 @@ def minimum_cut(names: Sequence[str], graph: str, pool: Pool) -> tuple[list[str]
             f"'min_cut' would cut no edge, because the graph '{graph}' of the selected nodes is already "
             "split: start the step when it is connected, or select one component with 'of'"
         )
-    side = {order[index] for index in cut[1]}  # cut is (weight, the indexes of one side)
-    small, big = sorted(([n for n in order if n in side], [n for n in order if n not in side]), key=len)
+    _weight, side_indexes = cut
+    side = {order[index] for index in side_indexes}
+    inside = [name for name in order if name in side]
+    outside = [name for name in order if name not in side]
+    small, big = sorted((inside, outside), key=len)
     return small, big
 
 

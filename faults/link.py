@@ -36,14 +36,12 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
     def _validate_selection_and_shape(self) -> Link:
         """Require a single form of link selection, and valid traffic shaping fields."""
         target_fields = [name for name in Targets.model_fields if getattr(self, name) is not None]
-        if self._selects_by_nodes():
-            pass
-        elif target_fields:
-            raise ValueError(
-                f"'{target_fields[0]}' selects all links of those nodes and cannot be combined with "
-                "'from', 'to' or 'between'"
-            )
-        else:
+        if not self._selects_by_nodes():
+            if target_fields:
+                raise ValueError(
+                    f"'{target_fields[0]}' selects all links of those nodes and cannot be combined with "
+                    "'from', 'to' or 'between'"
+                )
             check_sets(self)
         check_shape(self)
         return self

@@ -34,7 +34,7 @@ class LinkSetFault(Fault):
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the node sets at the two ends of the links, as the sides. The targets are their union."""
-        side_names, first, second = self._sets()
+        (first_name, second_name), first, second = self._sets()
         first_nodes, second_nodes = (
             select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
         )
@@ -45,7 +45,7 @@ class LinkSetFault(Fault):
         selected = {*first_nodes, *second_nodes}
         return Chosen(
             tuple(n for n in pool.names if n in selected),
-            {side_names[0]: first_nodes, side_names[1]: second_nodes},
+            {first_name: first_nodes, second_name: second_nodes},
         )
 
     def _sets(self) -> tuple[tuple[str, str], SetField, SetField]:
@@ -60,12 +60,12 @@ class LinkSetFault(Fault):
         """Return the links as (from, to). With ``between``, each pair appears once."""
         first_side, second_side = chosen.sides.values()
         links: dict[Unit, None] = {}
-        # A link is skipped if both ends have the same owner: the participant, or else the node itself.
-        owner = (
-            chosen.participants.key
-            if chosen.participants.spares_internal_links(first_side, second_side)
-            else str
-        )
+        spares_internal_links = chosen.participants.spares_internal_links(first_side, second_side)
+
+        # A link is skipped if both ends have the same owner.
+        def owner(node: str) -> str:
+            return chosen.participants.key(node) if spares_internal_links else node
+
         for source in first_side:
             for target in second_side:
                 reverse_is_listed = self.between is not None and (target, source) in links

@@ -43,6 +43,7 @@ def _accept_old_keywords(function: Any, names: Mapping[str, str]) -> Any:
                 keywords[names[old]] = keywords.pop(old)
         return function(*arguments, **keywords)
 
+    # ``inspect.signature`` follows ``__wrapped__``, and so shows the old parameter names.
     call.__wrapped__ = _with_parameter_names(function, {new: old for old, new in names.items()})
     return call
 

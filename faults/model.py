@@ -220,7 +220,9 @@ class NetworkModel:
         # A node's signature has two bits per rule: whether it is among the sources, and among the targets.
         signatures = dict.fromkeys(self.nodes, 0)
         for rule_index, rule in enumerate(self.rules):
-            for bit, members in ((1 << 2 * rule_index, rule.sources), (2 << 2 * rule_index, rule.targets)):
+            source_bit = 1 << (2 * rule_index)
+            target_bit = source_bit << 1
+            for bit, members in ((source_bit, rule.sources), (target_bit, rule.targets)):
                 for node in members:
                     if node in signatures:
                         signatures[node] |= bit
@@ -259,10 +261,14 @@ class NetworkModel:
         blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
         merged_rows: list[int] = []
         for group, block in zip(groups, blocks, strict=True):
+            representative = group[0]
+            fine_row = fine_rows[representative]
             row = mask(
-                k for k, j in enumerate(representatives) if j != group[0] and fine_rows[group[0]] >> j & 1
+                merged_index
+                for merged_index, other in enumerate(representatives)
+                if other != representative and (fine_row >> other) & 1
             )
-            cut_within = fine_rows[group[0]] >> group[-1] & 1  # whether links within the group are cut
+            cut_within = (fine_row >> group[-1]) & 1  # 1 if the links within the group are cut
             if len(block) > 1:  # a single node has no link to itself
                 own_index = len(merged_rows)
                 row |= cut_within << own_index
@@ -297,17 +303,18 @@ class NetworkModel:
         block_indexes = [i for i, block in enumerate(blocks) if block & included]
         all_blocks = mask(block_indexes)
         successors = {i: all_blocks & ~cut_rows[i] for i in block_indexes}
-        predecessors = {i: mask(j for j in block_indexes if successors[j] >> i & 1) for i in block_indexes}
+        predecessors = {i: mask(j for j in block_indexes if successors[j] & (1 << i)) for i in block_indexes}
         components: list[frozenset[str]] = []
         unassigned = all_blocks
         for i in block_indexes:
-            if not unassigned >> i & 1:
+            block_bit = 1 << i
+            if not unassigned & block_bit:  # the block is already in a component
                 continue
             # The component has the blocks that block i can reach, and that can reach block i.
             component = closure(i, successors) & closure(i, predecessors)
             unassigned &= ~component
             members = frozenset().union(*(blocks[j] & included for j in bits(component)))
-            if component == 1 << i and cut_rows[i] >> i & 1:
+            if component == block_bit and cut_rows[i] & block_bit:
                 # The block's members are cut from each other, and no other block can relay.
                 components.extend(frozenset({member}) for member in members)
             else:
@@ -368,7 +375,8 @@ class NetworkModel:
             # (source block, condition as text) → (the condition's fields, the target nodes)
             targets_by_source: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
             for i, j, *fields in links[link_kind.pairs]:
-                targets_by_source.setdefault((i, repr(fields)), (fields, []))[1].extend(blocks[j])
+                _, targets = targets_by_source.setdefault((i, repr(fields)), (fields, []))
+                targets.extend(blocks[j])
             for (i, _), (fields, targets) in targets_by_source.items():
                 model = model.with_links(blocks[i], targets, link_kind.read(*fields))
         return model

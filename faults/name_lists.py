@@ -15,13 +15,13 @@ def ranges(names: Iterable[str], dash: str) -> list[tuple[str, int]]:
     Return each item with the number of names that it stands for.
     """
     runs: list[list[str]] = []
-    next_in_run: object = None  # the (prefix, number) that would continue the current run
+    next_in_run: tuple[str, int] | None = None  # the (prefix, number) that would continue the current run
     for name in names:
-        parts = re.fullmatch(r"(.*?)(\d+)", name)
-        if not parts or (parts[1], int(parts[2])) != next_in_run:
+        numbered = re.fullmatch(r"(?P<prefix>.*?)(?P<number>\d+)", name)
+        if not numbered or (numbered["prefix"], int(numbered["number"])) != next_in_run:
             runs.append([])
         runs[-1].append(name)
-        next_in_run = parts and (parts[1], int(parts[2]) + 1)
+        next_in_run = (numbered["prefix"], int(numbered["number"]) + 1) if numbered else None
     items: list[tuple[str, int]] = []
     for run in runs:
         if len(run) > 2:

@@ -83,12 +83,12 @@ def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) ->
     blocks_per_key: dict[Hashable, int] = {}
     for i, size in enumerate(sizes):
         row, column = list(table[i]), list(columns[i])
-        values_in_both_directions = {v for j, v in enumerate(row) if j != i} & {
-            v for j, v in enumerate(column) if j != i
-        }
+        outgoing_values = {value for j, value in enumerate(row) if j != i}
+        incoming_values = {value for j, value in enumerate(column) if j != i}
         keys: list[Hashable] = []
         # A single node has no links within its block, so try each value that it could share with a group.
-        for value in [row[i]] if size > 1 else values_in_both_directions:
+        diagonal_values = [row[i]] if size > 1 else list(outgoing_values & incoming_values)
+        for value in diagonal_values:
             row[i] = column[i] = value
             keys.append((value, tuple(row), tuple(column)))
         candidate_keys.append(keys or [i])  # without a candidate, the block forms a group by itself

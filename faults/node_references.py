@@ -68,6 +68,7 @@ def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) 
 def _node_by_address(text: str, addresses: Mapping[str, str]) -> str | None:
     """Return the node whose address occurs in a text such as ``http://10.77.0.2:2379``."""
     for node, address in addresses.items():
+        # Match only a whole address, so that 10.0.0.1 is not found in 10.0.0.12.
         if address and re.search(rf"(?<![\w.:]){re.escape(address)}(?![\w.])", text):
             return node
     return None

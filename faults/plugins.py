@@ -73,6 +73,7 @@ def load(kind: PluginKind, name: str) -> object:
 
 def describe(kind: PluginKind, name: str, loaded: object) -> Plugin:
     """Return the record of a loaded entry point. The hash reveals edits that keep the version."""
+    # A class or function knows its module. For other objects, use the module that the entry point names.
     module = loaded.__module__ if callable(loaded) else declared(kind)[name][0].module
     digest = ""
     with suppress(OSError, KeyError, AttributeError):

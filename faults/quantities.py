@@ -118,12 +118,12 @@ def _unit_hint(value: Any) -> str:
     match = re.fullmatch(rf"({NUMBER}) ?([A-Za-z%]+(?:/s)?)", value)
     if match is None:
         return ""
-    word = match[2].lower()
+    number, word = match[1], match[2].lower()
     for unit, spellings in _SPELLINGS.items():
         if word in spellings:
-            return f" (did you mean {match[1]}{unit}?)"
+            return f" (did you mean {number}{unit}?)"
         if word.endswith("/s") and word.removesuffix("/s") in spellings:
-            return f" (did you mean {match[1]}{unit}/s?)"
+            return f" (did you mean {number}{unit}/s?)"
     return ""
 
 

@@ -106,7 +106,8 @@ class Request(Fault, Targets, kind="request", momentary=True):
 
         If the step sets any target field, none of the operation's target fields is inherited.
         """
-        inherited = declared.model_fields_set - (Targets.model_fields.keys() if has_selector(self) else set())
+        not_inherited = Targets.model_fields.keys() if has_selector(self) else set[str]()
+        inherited = declared.model_fields_set - not_inherited
         fields = {name: getattr(declared, name) for name in inherited}
         fields |= {name: getattr(self, name) for name in self.model_fields_set}
         return Request.model_construct(**fields)

@@ -43,7 +43,9 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         smaller, larger = sorted(chosen.sides.values(), key=chosen.participants.count)
         active = [n for n in smaller if n in chosen.targets]
         in_both = [n for n in active if n in larger]
-        blocks = [[n for n in active if n not in in_both], in_both, [n for n in larger if n not in in_both]]
+        only_smaller = [n for n in active if n not in in_both]
+        only_larger = [n for n in larger if n not in in_both]
+        blocks = [only_smaller, in_both, only_larger]
         nonempty = [i for i, block in enumerate(blocks) if block]
         pairs = [pair for pair in _RESET_BLOCK_PAIRS if set(pair) <= set(nonempty)]
         # (1, 1) stands for the connections among the nodes in both sets, so it needs two such nodes.
@@ -51,6 +53,7 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         if chosen.participants.spares_internal_links(smaller, larger):
             blocks, pairs = _between_participants(blocks, chosen.participants)
             nonempty = list(range(len(blocks)))
+        # Empty blocks are left out, so the pairs are renumbered.
         return {
             "do": "reset",
             "pairs": {

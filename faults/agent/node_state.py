@@ -250,7 +250,7 @@ class Node:
         return self.spec.name
 
     def program(self) -> Program:
-        """Return the program of the desired version (``want.version``), and record it as the running one."""
+        """Return the program of the desired version, and record it as the running one."""
         self.version = self.desired.version or self.spec.version
         return self.spec.program(self.desired.version)
 

@@ -12,7 +12,7 @@ from typing import Any
 
 
 def read_line(line: bytes) -> tuple[Any, str]:
-    """Parse a JSON line and return its value and its first non-finite number (NaN, 1e999), if any.
+    """Parse a JSON line; return its value, and the text of its first non-finite number (NaN, 1e999) or "".
 
     A non-finite deadline or duration would never expire. Raises ValueError and RecursionError.
     """
@@ -67,6 +67,7 @@ def string_mapping_field(raw: Mapping[str, Any], key: str) -> Mapping[str, str]:
 
 
 def _is_text(value: Any) -> bool:
+    """Return whether a value is a string without NUL, which paths and arguments cannot contain."""
     return isinstance(value, str) and "\0" not in value
 
 

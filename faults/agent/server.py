@@ -41,7 +41,7 @@ from faults.agent.reply import Refused, Reply
 from faults.agent.request_fields import command_field, read_line, string_field
 from faults.agent.schedule import StaleGeneration
 from faults.agent.timeline import Timeline
-from faults.agent.undo import UndoLog
+from faults.agent.undo import Record, UndoLog
 from faults.agent.undo_handlers import undo_all
 
 VERSION = 1
@@ -131,7 +131,7 @@ class Server:
 
     @property
     def lease_left(self) -> float:
-        """Seconds until the lease runs out; 0 where there is none."""
+        """The seconds until the lease of the active faults expires, or 0 without a lease."""
         return self._timeline.lease_left
 
     @property
@@ -279,7 +279,7 @@ class Server:
         return {}
 
     def _do_start_ended(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
-        """Take the result of a start that the runner has performed."""
+        """Record the result of a start that the runner performed, and return whether it was interrupted."""
         self._timeline.require_nodes([request["node"]])
         return {"interrupted": finish_start(self._nodes[request["node"]], string_field(request, "error"))}
 
@@ -299,14 +299,10 @@ class Server:
         name = str(request["name"])
         if name in self._spawners:
             raise Refused(f"the spawner {name!r} already exists")
-        on_lost = self._spawner_lost
-        spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=on_lost)
+        spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=self._spawner_lost)
         try:
-            argv, cwd, log = (
-                command_field(request),
-                string_field(request, "cwd"),
-                string_field(request, "log"),
-            )
+            argv = command_field(request)
+            cwd, log = string_field(request, "cwd"), string_field(request, "log")
             spawner.start(argv, read_env(request), cwd, log)
         except OSError as problem:
             raise Refused(str(problem), "failed") from None
@@ -436,7 +432,9 @@ class Server:
             self._timeline.close()
             self._ended = True
             # A lab's records are undone outside its PID namespace, where the recorded PIDs are valid.
-            failed_records = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
+            failed_records: list[Record] = []
+            if self._lab is None:
+                _, failed_records = undo_all(self._undo.open(), self._undo.done)
             undo_errors = [
                 f"{record['what']} (record {record['n']}): {record['why']}" for record in failed_records
             ]

@@ -65,7 +65,8 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
         strobe_half_ns=half_ns,
         strobe_ns=strobe_ns,
     )
-    return formula if formula["offset_ns"] or formula["rate_q32"] or formula["strobe_ns"] else None
+    has_skew = formula["offset_ns"] or formula["rate_q32"] or formula["strobe_ns"]
+    return formula if has_skew else None
 
 
 def offset_at(clock: Mapping[str, Any], t: float) -> float:
@@ -92,7 +93,9 @@ def skewed_time(line: SkewFormula, wall_ns: int) -> int:
     # The drift rate is a fixed-point number with 32 fractional bits.
     skewed_ns = wall_ns + (elapsed_ns * line["rate_q32"] >> 32) + line["offset_ns"]
     # The strobe adds its amplitude in every second half period.
-    if line["strobe_half_ns"] and abs(elapsed_ns) // line["strobe_half_ns"] % 2:
+    half_period_ns = line["strobe_half_ns"]
+    half_periods = abs(elapsed_ns) // half_period_ns if half_period_ns else 0
+    if half_periods % 2:
         skewed_ns += line["strobe_ns"]
     return skewed_ns
 

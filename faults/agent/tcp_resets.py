@@ -57,8 +57,7 @@ def supported() -> bool:
         diag_socket.ask(
             _DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + unused_id
         )
-    # The kernel accepted the request and looked for the socket.
-    except FileNotFoundError:
+    except FileNotFoundError:  # the kernel accepted the request and looked for the socket
         return True
     except OSError:
         return False
@@ -168,15 +167,16 @@ def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, 
         # ``_OPEN`` selects the TCP states that can carry data. A dump takes an empty 48-byte socket ID.
         request = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OPEN) + bytes(48)
         for reply in diag_socket.ask(_BY_FAMILY, DUMP, request):
-            # Byte 0 is the address family. The socket ID has both ports, then both 16-byte addresses.
-            identity = reply[_ID]
+            socket_family, identity = reply[0], reply[_ID]
+            # The socket ID has both ports, then both 16-byte addresses.
             source_port = int.from_bytes(identity[:2], "big")
             target_port = int.from_bytes(identity[2:4], "big")
-            source = _unpack_address(reply[0], identity[4:20])
-            target = _unpack_address(reply[0], identity[20:36])
+            source = _unpack_address(socket_family, identity[4:20])
+            target = _unpack_address(socket_family, identity[20:36])
             if node_by_address.get(source) == node and target in node_by_address:
-                key = tuple(sorted([(source, source_port), (target, target_port)]))
-                endpoints.append(ConnectionEnd(node, reply[0], identity, (key[0], key[1])))
+                # Sorting gives both endpoints of a connection the same key.
+                lower_end, higher_end = sorted([(source, source_port), (target, target_port)])
+                endpoints.append(ConnectionEnd(node, socket_family, identity, key=(lower_end, higher_end)))
     return endpoints
 
 

@@ -22,7 +22,7 @@ Assignments = Mapping[str, object] | Pairs | None
 
 
 def require_linux() -> None:
-    """Raise RunError on another system."""
+    """Raise RunError unless the operating system is Linux."""
     if not sys.platform.startswith("linux"):
         raise RunError("running a network needs Linux: use a virtual machine or a container")
 
@@ -39,9 +39,8 @@ def integer(name: str, value: object, maximum: int | None = None) -> int | None:
     number = to_json(value)
     if number is None or (type(number) is int and (maximum is None or 1 <= number <= maximum)):
         return number
-    raise InputError(
-        f"{name}: expected an integer{f' from 1 to {maximum}' if maximum else ''}, got {value!r}"
-    )
+    allowed_range = f" from 1 to {maximum}" if maximum else ""
+    raise InputError(f"{name}: expected an integer{allowed_range}, got {value!r}")
 
 
 def text(value: object) -> str:
@@ -78,6 +77,7 @@ def to_json(value: object) -> Any:
             return dict(other)
         if isinstance(other, set | frozenset | range):
             return list(other) if isinstance(other, range) else sorted(other)
+        # NumPy arrays and scalars have ``tolist``. Anything else must be a path, or raises TypeError.
         return other.tolist() if hasattr(other, "tolist") else os.fspath(other)
 
     try:

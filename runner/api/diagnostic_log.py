@@ -34,8 +34,9 @@ class _RunLog(logging.Handler):
         self.unwritten: list[str] = []
 
     def emit(self, record: logging.LogRecord) -> None:
+        """Redact and queue a record, then write all queued lines if the file's path is known."""
         text = redact(self.format(record))
-        lines = text.splitlines() if record.exc_info else [text]
+        lines = text.splitlines() if record.exc_info else [text]  # only a traceback keeps its line breaks
         self.unwritten += [truncate(clean(line), _MAX_LINE) + "\n" for line in lines]
         if self.path is not None:
             lines, self.unwritten = self.unwritten, []
@@ -47,7 +48,7 @@ class _RunLog(logging.Handler):
 @contextmanager
 def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[str, Any]], None]]:
     """Log one trial, and yield the listener for its events. Without a run directory, log to stderr."""
-    handler, status, level = _RunLog(), ExpectationStatus(scenario), _log.level
+    handler, status, previous_level = _RunLog(), ExpectationStatus(scenario), _log.level
     logged: set[tuple[str, str, str]] = set()
 
     def on_event(event: Mapping[str, Any]) -> None:
@@ -73,7 +74,7 @@ def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[
         raise
     finally:
         _log.removeHandler(handler)
-        _log.setLevel(level)
+        _log.setLevel(previous_level)
         if handler.path is not None and handler.path.exists():
             note(f"diagnostic log: {handler.path}")
         for line in handler.unwritten:

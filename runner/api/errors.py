@@ -93,4 +93,5 @@ def error_of(exit_code: int, reasons: Iterable[str], folder: Path | None) -> Sea
     """Return the exception that corresponds to an exit code."""
     kinds = (InputError, NotHealedError, ViolatedError, InconclusiveError)
     kind = next((kind for kind in kinds if kind.exit_code == exit_code), RunError)
-    return kind(*dict.fromkeys(filter(None, reasons)), folder=folder)
+    distinct_reasons = dict.fromkeys(reason for reason in reasons if reason)
+    return kind(*distinct_reasons, folder=folder)

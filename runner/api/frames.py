@@ -43,11 +43,15 @@ def fact_frame(table: FactTable) -> pd.DataFrame:
 
 
 def _dtype(values: list[Any]) -> str:
-    """Choose floats for numbers, which every plotting library accepts, unless they would lose digits."""
+    """Return the pandas dtype for a column's values, ignoring None.
+
+    Numbers become floats, which every plotting library accepts, unless an integer would lose digits.
+    """
     kinds = set(map(type, values)) - {type(None)}
     if kinds == {bool}:
         return "boolean"
     if not kinds <= {int, float}:
         return "object"
-    is_exact = int not in kinds or max(map(abs, filter(None, values)), default=0) <= _MAX_EXACT_FLOAT
+    magnitudes = (abs(value) for value in values if value)
+    is_exact = int not in kinds or max(magnitudes, default=0) <= _MAX_EXACT_FLOAT
     return "float64" if is_exact else "object"

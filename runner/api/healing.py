@@ -41,7 +41,10 @@ class HealReport:
     unfinished: list[Path]
 
     def __bool__(self) -> bool:
-        return not (self.left or any(self.groups.values()) or any(h.left for h in self.folders.values()))
+        has_leftovers = (
+            self.left or any(self.groups.values()) or any(result.left for result in self.folders.values())
+        )
+        return not has_leftovers
 
     @property
     def exit_code(self) -> int:
@@ -68,8 +71,8 @@ def heal(
         agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
     ]
     orphaned = [agent for agent in agents if agent.runner is None]
-    still_running = [agent for agent in orphaned if not orphans.stop_agent(agent)]
-    stopped = [agent for agent in orphaned if agent not in still_running]
+    failed_to_stop = [agent for agent in orphaned if not orphans.stop_agent(agent)]
+    stopped = [agent for agent in orphaned if agent not in failed_to_stop]
     if path is None:
         groups = orphans.remove_leftover_groups()  # cgroups
         file = arguments.path(network) if network else None
@@ -86,7 +89,7 @@ def heal(
             raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
     return HealReport(
         ended=stopped,
-        left=still_running,
+        left=failed_to_stop,
         running=[agent for agent in agents if agent.runner is not None],
         groups=groups,
         folders=folders,
@@ -95,7 +98,10 @@ def heal(
 
 
 def _heal_remote(out_folder: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:
-    """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
+    """Heal the SSH hosts that dead runs recorded, and return the result for each location.
+
+    The network in ``file`` is healed too, unless one of those runs used it.
+    """
     records = dict(host_records.abandoned_records(out_folder, file))
     healed: dict[str, HealResult] = {}
     for path, record in records.items():
@@ -118,7 +124,10 @@ def runs_within(folder: Path) -> list[Path]:
 
 
 def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
-    """Heal what the ``runs`` in an absolute folder left: on this machine, on SSH hosts and in clusters."""
+    """Heal the leftovers of ``runs`` on this machine, on SSH hosts and in clusters.
+
+    ``within`` is the absolute folder that contains the runs. Return the result for each location.
+    """
     healed: dict[str, HealResult] = {}
     for location, result in _heal_each(within, [run.resolve() for run in runs]):
         # Several runs may have used one host. An empty result must not replace an earlier one.

@@ -85,7 +85,7 @@ def read(
     notes: tuple[str, ...] = ()
     for file in dict.fromkeys(files):
         loaded = load(file, params=values, sets=sets, network=network, survey=survey, allow_exec=allow_exec)
-        if loaded.notes and tuple(loaded.notes) != notes:
+        if loaded.notes and tuple(loaded.notes) != notes:  # do not repeat the notes that were just printed
             notes = tuple(loaded.notes)
             print_notes(notes)
         problems += [with_example_hint(problem) for problem in loaded.problems]
@@ -124,12 +124,10 @@ def load_gate(
         problems += [
             problem for scenario in loaded_gate.scenarios.values() for problem in exec_problems(scenario)
         ]
-    planning_errors = [
-        problem
-        for scenario in loaded_gate.scenarios.values()
-        for problem in plan_problems(Path(scenario.file), scenario)[0]
-    ]
-    refuse(problems + planning_errors)
+    for scenario in loaded_gate.scenarios.values():
+        planning_errors, _warnings = plan_problems(Path(scenario.file), scenario)
+        problems += planning_errors
+    refuse(problems)
     print_notes(f"{file}: warning: {warning}" for warning in loaded_gate.warnings)
     return loaded_gate
 
@@ -155,13 +153,11 @@ def refuse(problems: Sequence[Problem]) -> None:
 
 def require_plannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
     """Raise InputError if a scenario cannot be planned."""
-    refuse(
-        [
-            problem
-            for file, scenario in dict(scenarios).items()
-            for problem in plan_problems(file, scenario, seed)[0]
-        ]
-    )
+    problems: list[Problem] = []
+    for file, scenario in dict(scenarios).items():  # plan each file only once
+        planning_errors, _warnings = plan_problems(file, scenario, seed)
+        problems += planning_errors
+    refuse(problems)
 
 
 def sweep_problems(
@@ -178,14 +174,20 @@ def sweep_problems(
     from runner.scenario import load
     from runner.scenario.sweep import cells_to_check
 
-    problems: dict[Problem, str] = {}
-    for cell in cells_to_check(values):
-        loaded = load(file, params={**params, **cell}, sets=sets, network=network, survey=survey)
-        for problem in plan_problems(file, loaded.scenario)[0] if loaded.scenario else loaded.problems:
-            problems.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
+    first_cause: dict[Problem, str] = {}  # problem → the first combination of values that causes it
+    for combination in cells_to_check(values):
+        loaded = load(file, params={**params, **combination}, sets=sets, network=network, survey=survey)
+        if loaded.scenario:
+            problems, _warnings = plan_problems(file, loaded.scenario)
+        else:
+            problems = loaded.problems
+        for problem in problems:
+            first_cause.setdefault(
+                problem, ", ".join(f"{name}={value}" for name, value in combination.items())
+            )
     return [
-        replace(problem, message=f"{problem.message} (in the sweep, at {cell})")
-        for problem, cell in problems.items()
+        replace(problem, message=f"{problem.message} (in the sweep, at {cause})")
+        for problem, cause in first_cause.items()
     ]
 
 
@@ -196,7 +198,8 @@ def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
         name, equals, value = text.partition("=")
         if not equals or not (name := name.strip()):
             raise InputError(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
-        if pairs.pop(name, value) != value:
+        previous_value = pairs.pop(name, value)  # removing it moves a repeated name to the end
+        if previous_value != value:
             note(f"{option} {name} is given more than once: using '{value}'")
         pairs[name] = value
     return pairs
@@ -233,10 +236,11 @@ def plan_problems(
     try:
         return [], all_warnings(make(scenario, nodes_of(scenario.network), effective_seed))
     except PlanError as error:
-        return [
+        planning_errors = [
             Problem(str(file), line=problem.line, column=1 if problem.line else 0, message=str(problem))
             for problem in error.problems
-        ], ()
+        ]
+        return planning_errors, ()
 
 
 def wall_seconds(option: str, text: str) -> float:

@@ -103,7 +103,8 @@ def finished_run(process: RunProcess) -> Run:
     code = process.outcome.get("exit_code", exit_codes.ABORTED)
     if code in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
         return Run(process.run)
-    folder = process.run if process.run.name and process.run.is_dir() else None
+    has_run_directory = process.run.name and process.run.is_dir()
+    folder = process.run if has_run_directory else None
     raise error_of(code, process.reasons or [process.exit_reason], folder)
 
 

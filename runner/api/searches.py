@@ -98,6 +98,7 @@ def explore(
         processes.outer = outer
         return processes
 
+    # A network runs only one schedule by default if it is shared, or if the scenario limits its duration.
     search = Search(
         loaded,
         space,
@@ -132,7 +133,7 @@ def explore(
 
 
 def _with_trials(reason: str, search: Search) -> str:
-    """Add what a search had seen to the reason for its early end."""
+    """Return the reason why a search ended early, followed by its trial counts and its folder."""
     finding = f"; {FOUND} in that folder has a failing schedule" if search.findings else ""
     return f"{reason}; the trials so far ({read_tally(search.folder)}) are in {search.folder}{finding}"
 
@@ -140,12 +141,10 @@ def _with_trials(reason: str, search: Search) -> str:
 def _describe(search: Search, tally: SearchTally) -> str:
     """Summarise a search for the terminal: its coverage, and each finding or why there is none."""
     trials, report_file = count(search.trials, "trial"), search.folder / FILE
-    faults = search.coverage.faults.values()
-    lines = [
-        f"ran {count(search.coverage.schedules, 'schedule')} with "
-        f"{count(sum(row.injected for row in faults), 'fault')} "
-        f"({sum(row.verified for row in faults)} verified)"
-    ]
+    schedules = count(search.coverage.schedules, "schedule")
+    injected = sum(row.injected for row in search.coverage.faults.values())
+    verified = sum(row.verified for row in search.coverage.faults.values())
+    lines = [f"ran {schedules} with {count(injected, 'fault')} ({verified} verified)"]
     if unverified := search.coverage.unverified():
         lines.append(
             f"unverified, so not tested: {', '.join(f'{kind} ({n})' for kind, n in unverified.items())}"

@@ -49,7 +49,7 @@ def sweep(
     path = arguments.path(scenario)
     times = arguments.integer("times", times, MAX_TRIALS)
     seed = arguments.integer("seed", seed)
-    done: tuple[Result, ...] = ()
+    earlier_results: tuple[Result, ...] = ()  # those of a resumed sweep
     with loading.campaign_errors():
         if not path.is_dir():
             definition = _new_sweep(path, values, times or 5, budget, seed, params, overrides, session)
@@ -58,7 +58,7 @@ def sweep(
         elif any((values, budget, seed is not None, session.network, params, overrides, brief)):
             raise InputError(f"{path}: a resumed sweep keeps its original settings: only --times can change")
         else:
-            definition, done = sweep_setup.load_resumed(path, times)
+            definition, earlier_results = sweep_setup.load_resumed(path, times)
     gate = definition.gate()
     folder = SweepFolder(path, definition)
     jobs = session.jobs or 1
@@ -69,13 +69,13 @@ def sweep(
             gate,
             folder,
             parallel=jobs,
-            results=done,
+            results=earlier_results,
             options=session.trial_options(keep_failed=keep_failed, seed=definition.seed),
             whole=True,
-            on_trial=output.trial_reporter(len(done), quiet=session.quiet),
+            on_trial=output.trial_reporter(len(earlier_results), quiet=session.quiet),
             trials=lambda: session.processes(jobs),
             note=session.note,
-            prepare=lambda: sweep_setup.require_same_inputs(gate, path, done),
+            prepare=lambda: sweep_setup.require_same_inputs(gate, path, earlier_results),
             first_seed=definition.first_seed,
         )
         scheduler.run()
@@ -106,18 +106,21 @@ def _new_sweep(
         for name, value in plain_values.items()
     }
     has_no_seed = seed is None and scenario.seed is None
+    swept_values = sweep_setup.swept_values(file, scenario, value_texts)
+    max_trials, max_time_s = parse_budget(None if budget == "" else budget)
     definition = Sweep(
-        scenario.name,
-        str(file.absolute()),
-        scenario.sha256,
-        sweep_setup.swept_values(file, scenario, value_texts),
-        times,
-        *parse_budget(None if budget == "" else budget),
-        seed,
-        str(network.absolute()) if network else "",
-        loading.parse_pairs("--param", param_pairs),
-        loading.parse_pairs("--set", sets),
-        shared_network(scenario.network),
+        name=scenario.name,
+        file=str(file.absolute()),
+        sha256=scenario.sha256,
+        values=swept_values,
+        times=times,
+        trials=max_trials,
+        time_s=max_time_s,
+        seed=seed,
+        network=str(network.absolute()) if network else "",
+        params=loading.parse_pairs("--param", param_pairs),
+        sets=loading.parse_pairs("--set", sets),
+        shares=shared_network(scenario.network),
         first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
     )
     sweep_setup.check_size(definition, has_budget=bool(budget))
@@ -172,9 +175,11 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
     output.write(path / "plot.svg", plot.plot(result.summary))
     html_reports.write_summary(path, result.summary)
     if ended_by:
-        output.warn(f"{ended_by}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
+        remedy = "start a new sweep" if invalid else f"to resume: seatrial sweep {path}"
+        output.warn(f"{ended_by}; {remedy}")
     elif code == exit_codes.INCONCLUSIVE:
-        conclusive = {trial.trial.series for trial in scheduler.results if trial.counts}
+        # A series is one combination of values. A result ``counts`` if its trial was conclusive.
+        conclusive = {finished.trial.series for finished in scheduler.results if finished.counts}
         incomplete = [series.name for series in gate.series if series.name not in conclusive]
         output.warn(f"no conclusive trial for {short_list(incomplete)}; the report gives the reasons")
     return result

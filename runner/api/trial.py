@@ -46,7 +46,12 @@ def complete_trial(label: str, scenario: Scenario, outcome: Outcome, *, warn: Wa
     """Write the reports of a trial that has ended, and return its result."""
     if outcome.directory is None:
         return TrialResult(
-            label, outcome.exit_code, None, None, outcome.message, unsupported=outcome.unsupported
+            label,
+            outcome.exit_code,
+            verdict=None,
+            directory=None,
+            message=outcome.message,
+            unsupported=outcome.unsupported,
         )
     verdict = read_verdict(outcome.directory)
     events: list[dict[str, Any]] = []

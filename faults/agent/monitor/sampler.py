@@ -284,9 +284,10 @@ class RoundObserver:
                 timeout = target.entry.timeout or config.timeout
                 target.sent = self._round_started_at
                 exchange = self._router.ask(query, timeout, self._outcome_callback(round_id, target))
-                target.exchange = exchange if exchange.done is not None else None  # may fail immediately
-            # The query is still in flight from an earlier round.
+                is_in_flight = exchange.done is not None  # false if the query failed immediately
+                target.exchange = exchange if is_in_flight else None
             elif target.exchange is not None and not target.entry.may_skip_rounds:
+                # The query is still in flight from an earlier round, so count its outcome towards this one.
                 self._pending_parts += 1
                 target.exchange.done = self._outcome_callback(round_id, target)
         self._part_done(round_id)
@@ -316,8 +317,8 @@ class RoundObserver:
         config = self._config
         if round_id != self._round or config is None:
             return
-        # The last timer is this round's deadline.
-        self._timers[-1].cancel()
+        deadline_timer = self._timers[-1]
+        deadline_timer.cancel()
         self._pending_parts = 0
         now = monotonic()
         for target in self._targets:
@@ -372,7 +373,7 @@ class RoundObserver:
         return {**fields, **({"asked": heights} if heights else {}), **({"sent": sent_at} if sent_at else {})}
 
     def _changed_processes(self) -> dict[str, Any]:
-        """Return the state and start time (``born``) of each node whose processes changed since last time."""
+        """Return the state and start time (``born``) of each node that changed since the last sample."""
         previous, self._processes = self._processes, self._current_processes
         changed = {
             name: summary

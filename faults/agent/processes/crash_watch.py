@@ -50,6 +50,7 @@ class _Process:
 
     @property
     def is_program(self) -> bool:
+        """Whether the executable is known, and is not a shell or a utility that wrapper scripts use."""
         return bool(self.executable) and self.executable not in UTILITIES
 
 
@@ -226,7 +227,8 @@ class CrashWatch:
         """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
         # The next inspection follows after a quarter of the process's age, up to a maximum.
         process.inspect_at = now() + min((now() - process.started_at) / 4, _SLOWEST_INSPECTION_S)
-        process.main |= process.pid == tree.node.pid
+        if process.pid == tree.node.pid:
+            process.main = True
         process.executable = process_info.executable(process.pid) or process.executable
         process.command = command_line(process.pid) or process.command
         # A listening process needs no more inspection. Its command line identifies the node's program.

@@ -62,7 +62,10 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
 
 
 def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[Any], None]) -> None:
-    """Hash the programs of nodes (name → processes) in small steps, so that the loop keeps its timing."""
+    """Hash the programs of nodes (name → PIDs), and pass ``{"programs": rows}`` to ``done``.
+
+    Each turn of the event loop hashes one chunk, so that large files do not delay its timers.
+    """
     rows: list[dict[str, Any]] = []
 
     def hash_programs() -> Iterator[bool]:
@@ -76,7 +79,8 @@ def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[An
     steps = hash_programs()
 
     def step() -> None:
-        if next(steps, False):
+        has_more_work = next(steps, False)
+        if has_more_work:
             loop.after(0, step)
         else:
             done({"programs": rows})
@@ -85,7 +89,10 @@ def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[An
 
 
 def _sha256(path: str, digests: dict[tuple[int, int], str]) -> Generator[bool, None, str]:
-    """Hash a file, yielding after each chunk. ``digests`` caches the results by device and inode."""
+    """Return a file's SHA-256, yielding True after each chunk so that the caller can pause.
+
+    ``digests`` caches the results by device and inode.
+    """
     with open(path, "rb") as file:
         stat = os.fstat(file.fileno())
         key = stat.st_dev, stat.st_ino

@@ -27,9 +27,11 @@ def exit_code(pid: int, pidfd: int) -> int | None:
     Before Linux 6.15 the status is lost once the parent has reaped the process; the result is then None.
     """
     with contextlib.suppress(OSError, IndexError, ValueError), open(f"/proc/{pid}/stat", "rb") as file:
-        fields = file.read().rpartition(b")")[2].split()
-        if fields[0] in (b"Z", b"X"):
-            return os.waitstatus_to_exitcode(int(fields[49]))  # a zombie's wait status
+        fields_after_name = file.read().rpartition(b")")[2].split()  # the command name is in parentheses
+        state = fields_after_name[0]
+        if state in (b"Z", b"X"):  # zombie or dead
+            wait_status = int(fields_after_name[49])  # ``exit_code`` in proc(5)
+            return os.waitstatus_to_exitcode(wait_status)
     # The process is already reaped, so ask the pidfd for the status.
     with contextlib.suppress(OSError, ValueError):
         reply = fcntl.ioctl(pidfd, _PIDFD_GET_INFO, _PIDFD_INFO.pack(_PIDFD_INFO_EXIT, 0))
@@ -71,5 +73,5 @@ def _socket_inodes(pid: int) -> set[str]:
             with contextlib.suppress(OSError):
                 target = os.readlink(f"/proc/{pid}/fd/{fd}")
                 if target.startswith("socket:["):
-                    inodes.add(target[8:-1])
+                    inodes.add(target[len("socket:[") : -1])
     return inodes

@@ -193,8 +193,9 @@ def _redirect_stdio(stdio: Stdio | tuple[int, int]) -> None:
     if not isinstance(stdio, Stdio):
         null_fd = os.open(os.devnull, os.O_RDONLY)
         os.dup2(null_fd, 0)
-        os.dup2(stdio[0], 1)
-        os.dup2(stdio[1], 2)
+        stdout_fd, stderr_fd = stdio
+        os.dup2(stdout_fd, 1)
+        os.dup2(stderr_fd, 2)
         return
     append_flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
     for standard_fd, path, flags in ((0, stdio.stdin, os.O_RDONLY), (1, stdio.stdout, append_flags)):

@@ -106,8 +106,8 @@ class StartAudit:
         is_attached = node.start_requested and self._nodes.get(node.name) is node
         old_pid = restart.lineage[0] if restart.lineage else None
         has_new_process = node.pid is not None and node.pid != old_pid
-        is_back = has_new_process and not node.must_stop and not is_stopping(node)
-        if is_attached and not is_back:
+        is_running_again = has_new_process and not node.must_stop and not is_stopping(node)
+        if is_attached and not is_running_again:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
         # Use the supervisor's restart counter if there is one, otherwise the kernel's process events.
@@ -138,7 +138,8 @@ class StartAudit:
         elif state.restarts > node.restart_offset + node.exit_count:
             # Without a restart command (``back``), the supervisor also restarts a node that must stay down,
             # and the agent may have killed those instances without seeing their exits.
-            self._report_crash(node, None, certain=bool(node.spec.back) or not restart.was_down)
+            has_restart_command = bool(node.spec.back)
+            self._report_crash(node, None, certain=has_restart_command or not restart.was_down)
         _rebase_restart_counter(node, pid, state)
 
     # --- process events
@@ -178,8 +179,9 @@ class StartAudit:
             if event.value in old_ancestors and event.value != os.getpid():
                 restart.children[event.pid] = _Child(event.value)
         elif child and event.kind == EXEC:
-            child.commands += filter(None, [command_line(event.pid)])
-        elif child:
+            if command := command_line(event.pid):
+                child.commands.append(command)
+        elif child:  # the child has exited
             child.code = event.value
             # A failed start exited with an error or ran the node's command, and was not killed by a fault.
             by_fault = event.value in _SIGNALLED and any(node.must_stop for node in self._nodes.values())
@@ -201,9 +203,10 @@ class StartAudit:
         )
         supervisor = next((pid for pid in new_lineage[1:] if pid in restart.lineage), None)
         # The launcher is the supervisor's child from which the new main process descends.
-        launcher = (
-            restart.children.get(new_lineage[new_lineage.index(supervisor) - 1]) if supervisor else None
-        )
+        launcher: _Child | None = None
+        if supervisor:
+            launcher_pid = new_lineage[new_lineage.index(supervisor) - 1]
+            launcher = restart.children.get(launcher_pid)
         start_commands = {restart.command, *(launcher.commands if launcher else ())}
         suspect_codes: list[int | None] = []
         for pid, child in restart.children.items():
@@ -254,6 +257,10 @@ def _is_container_id(node: Node) -> bool:
 
 
 def _rebase_restart_counter(node: Node, pid: int | None, state: SupervisorState) -> None:
-    """Align the node's exit count with its restart counter, unless the node has exited since the query."""
+    """Record the difference between the supervisor's restart counter and the node's exit count.
+
+    ``pid`` was the node's main process when ``state`` was queried. If that has changed, the counter may be
+    stale, so an existing offset is kept.
+    """
     if state.restarts is not None and (node.restart_offset is None or node.pid == pid):
         node.restart_offset = state.restarts - node.exit_count

@@ -33,8 +33,9 @@ class Interceptor:
         """
         if self._sockets is None:
             self._sockets = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            self._loop.when_readable(self._sockets[0].fileno(), partial(self._accept, self._sockets[0]))
-        sender = self._sockets[1]
+            receiver, _ = self._sockets
+            self._loop.when_readable(receiver.fileno(), partial(self._accept, receiver))
+        _, sender = self._sockets
 
         def install() -> None:
             socket.send_fds(sender, [name.encode()], [seccomp.install()])

@@ -55,11 +55,14 @@ class LogWatch:
     def _read(self, name: str) -> None:
         """Deliver the complete lines of a log's next chunk. If more may follow, continue on the next tick."""
         self._with_backlog.discard(name)
-        chunk = os.read(self._files[name][0], _CHUNK) if name in self._files else b""
+        if name not in self._files:  # the log is no longer watched
+            return
+        fd, _ = self._files[name]
+        chunk = os.read(fd, _CHUNK)
         if not chunk:
             return
-        lines, _, rest = (self._unfinished[name] + chunk).rpartition(b"\n")
-        self._unfinished[name] = rest[-_CHUNK:]
+        lines, _, partial_line = (self._unfinished[name] + chunk).rpartition(b"\n")
+        self._unfinished[name] = partial_line[-_CHUNK:]
         self._on_lines(name, lines)
         if len(chunk) == _CHUNK:
             self._with_backlog.add(name)

@@ -125,11 +125,12 @@ class DiskOperations:
         self._loop.forget(job.pipe)
         output = result_of(job.pipe)
         os.close(job.pipe)
-        exit_status = os.waitpid(job.pid, 0)[1]
+        _, exit_status = os.waitpid(job.pid, 0)
         outcome: dict[str, Any] = {"verified": False, "why": "the operation was interrupted"}
         if output and not exit_status:
             outcome = json.loads(output)
-        if outcome["verified"] and job.doubt:  # a warning from before the operation overrides its success
+        # ``doubt`` is set if the node may keep its data elsewhere, which overrides the operation's success.
+        if outcome["verified"] and job.doubt:
             outcome["verified"], outcome["why"] = job.doubt
         self._emit("storage", node=name, what=job.what, **outcome)
         for callback in job.waiting:

@@ -14,7 +14,8 @@ def matching_name(path: str, data: str, pattern: str) -> str | None:
     """
     if path != data and not path.startswith(data + os.sep):
         return None
-    name = os.fsencode(path[len(data) + 1 :] or ".").decode(errors="replace")
+    relative_path = path[len(data) + 1 :] or "."
+    name = os.fsencode(relative_path).decode(errors="replace")  # replaces bytes that are not valid UTF-8
     if pattern.startswith("./"):
         return name if fnmatchcase(name, pattern[2:]) else None
     return name if fnmatchcase(name, pattern) or fnmatchcase(os.path.basename(name), pattern) else None

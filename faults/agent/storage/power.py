@@ -57,10 +57,8 @@ def cut_power(volume: Volume) -> dict[str, Any]:
         raise
     _unmount(volume.folder)
     volume.mount_root()
-    synced_survived, unsynced_survived = (
-        _survived(os.path.join(volume.folder, SYNCED_CANARY)),
-        _survived(unsynced),
-    )
+    synced_survived = _survived(os.path.join(volume.folder, SYNCED_CANARY))
+    unsynced_survived = _survived(unsynced)
     is_empty_canary_lost = has_empty_canary and not os.path.exists(f"{unsynced}-empty")
     volume.mount_data()
     _remove_ballast(volume.folder)

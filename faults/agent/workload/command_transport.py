@@ -61,11 +61,8 @@ class CommandTransport:
 
         def on_exit(result: QueryResult) -> None:
             self._running -= 1
-            self._done(
-                key,
-                result.at,
-                self._compare(key, result.body) if result.code == 0 else _failure_outcome(result),
-            )
+            outcome = self._compare(key, result.body) if result.code == 0 else _failure_outcome(result)
+            self._done(key, result.at, outcome)
             self._start_queued()
 
         return on_exit

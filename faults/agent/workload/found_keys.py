@@ -44,7 +44,8 @@ class FoundKeys:
     def note_wrong(self, key: Key, reason: str) -> None:
         """Record that a key has a ``wrong`` value. Each report includes the first such ``reason``."""
         self.note("wrong", key)
-        self._mismatch = self._mismatch or {"stream": key[0], "number": key[1], "text": reason}
+        stream, number = key
+        self._mismatch = self._mismatch or {"stream": stream, "number": number, "text": reason}
 
     @property
     def has_duplicates(self) -> bool:
@@ -57,14 +58,15 @@ class FoundKeys:
 
     def _has_range(self, stream: int, numbers: range) -> bool:
         """Return whether all these numbers of a stream were found, checking one page at a time."""
-        first, stop = numbers.start, numbers.stop
-        while first < stop:
-            page = self._pages.get((stream, first // _PAGE_SIZE))
-            start = first % _PAGE_SIZE
-            end = min(_PAGE_SIZE, start + stop - first)
-            if page is None or page.count(1, start, end) < end - start:
+        next_number = numbers.start
+        while next_number < numbers.stop:
+            page_index, offset = divmod(next_number, _PAGE_SIZE)
+            page = self._pages.get((stream, page_index))
+            count_on_page = min(_PAGE_SIZE - offset, numbers.stop - next_number)
+            # A key's byte is 1 once the key has been found.
+            if page is None or page.count(1, offset, offset + count_on_page) < count_on_page:
                 return False
-            first += end - start
+            next_number += count_on_page
         return True
 
     def report(self) -> dict[str, Any] | None:

@@ -112,7 +112,7 @@ class Workload:
     def _create_key_finder(self, spec: Mapping[str, Any]) -> KeyFinder:
         """Create the finder of keys in blocks. If a value is expected, it also verifies the payload."""
         value, encoding = value_of(spec), spec.get("coded")
-        if value is None or value.text == "$key":
+        if value is None or value.text == "$key":  # there is no payload besides the key itself
             return KeyFinder(self._prefix, encoding)
         return KeyFinder(self._prefix, encoding, lambda key: self._transports.fill(key, value.text).encode())
 
@@ -202,8 +202,8 @@ class Workload:
     def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
-        # The transport of a register workload also records the operations.
         by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
+        # The transport of a register workload also records the operations.
         for stream in self._streams:
             if isinstance(stream.transport, RegisterClient) and (operations := stream.transport.report()):
                 by_node[stream.node]["operations"] = operations

@@ -54,7 +54,8 @@ class WorkloadServer:
         transport_count = (
             len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
         )
-        descriptor_budget = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2
+        soft_limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+        descriptor_budget = soft_limit // 2
         max_connections = max(4, min(_MAX_CONNECTIONS, descriptor_budget // transport_count))
         self._workloads[name] = Workload(
             self._loop, self._nodes, self._scheduler, self._link.send, request, max_connections

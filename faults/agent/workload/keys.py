@@ -84,9 +84,9 @@ class KeyFinder:
         """
         intact: set[Key] = set()
         mentions: Counter[Key] = Counter()
-        for key, matches in self._mentions(block):
+        for key, has_payload in self._mentions(block):
             mentions[key] += 1
-            if matches and key not in intact:
+            if has_payload and key not in intact:
                 intact.add(key)
                 yield key, True
         yield from ((key, False) for key in mentions if key not in intact)
@@ -142,10 +142,12 @@ class KeyFinder:
             nesting_depth = len(min(elements))
             return has_unusual_name, is_outside_any_list, nesting_depth, len(elements)
 
-        return {
-            key: min(rank(path, elements) for path, elements in elements_by_list.items())[-1]
-            for key, elements_by_list in elements_by_key.items()
-        }
+        copies: dict[Key, int] = {}
+        for key, elements_by_list in elements_by_key.items():
+            best_rank = min(rank(path, elements) for path, elements in elements_by_list.items())
+            _, _, _, element_count = best_rank
+            copies[key] = element_count
+        return copies
 
 
 def _strings(
@@ -164,8 +166,10 @@ def _strings(
     elif isinstance(value, list):
         in_transaction = bool(list_path and _TRANSACTIONS.fullmatch(list_path[-1]))
         for index, item in enumerate(value):
-            position = (list_path, indexes) if in_transaction else (path, (*indexes, index))
-            yield from _strings(item, path, *position)
+            if in_transaction:
+                yield from _strings(item, path, list_path, indexes)
+            else:
+                yield from _strings(item, path, list_path=path, indexes=(*indexes, index))
 
 
 def _decode_base64(text: bytes) -> bytes:

@@ -89,13 +89,13 @@ class Control:
     def _on_response(self, key: Key, at: float, outcome: Outcome) -> None:
         """Record a lookup's outcome, choose the next key, and report if the self-test's state has changed."""
         previous_state = self._found_key, self._rejects_unsent, bool(self._failure)
+        kind, reason = outcome
         if key == _NEVER_SENT:
             self._record_unsent_outcome(outcome)
-        # An outcome is (kind, reason). These kinds mean that the written key was found; otherwise back off.
-        elif outcome[0] in (ACKED, TWICE):
+        elif kind in (ACKED, TWICE):  # the written key was found
             self._found_key, self._just_found, self._failure = key, True, ""
-        else:
-            self._just_found, self._failure, self._errors = False, outcome[1], []
+        else:  # back off before the next attempt
+            self._just_found, self._failure, self._errors = False, reason, []
             self._next_at = at + min(_MAX_RETRY_S, _RETRY_S * self._attempts)
         self._waiting = False
         # After a written key, look up the never-sent key, unless that already has a result.
@@ -117,5 +117,6 @@ class Control:
             self._errors.append(signature(reason))
             if len(self._errors) == _ROUNDS:
                 self._rejects_unsent = True
+                # An empty signature is too vague to identify a cause.
                 if len(set(self._errors)) == 1 and self._errors[0]:
                     self._lookup.not_found.add(self._errors[0])

@@ -171,7 +171,7 @@ class ResponseClassifier:
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
-        succeeded = status // 100 == 2
+        succeeded = 200 <= status < 300
         document = None
         # Parse the body only if a condition needs it, or if it is small and may hold an error.
         if self._needs_json or (len(body) < _MAX_ERROR_BYTES and (self._rpc or _ERROR_MARKER.search(body))):
@@ -180,6 +180,7 @@ class ResponseClassifier:
             except (ValueError, RecursionError):
                 if succeeded and (self._needs_json or self._rpc):
                     return self._judge_text(body, fill)
+        # A JSON-RPC error can come with any status, and a lookup's "not found" with 400, 422 or 500.
         body_may_hold_error = succeeded or self._rpc or (self._is_lookup and status in (400, 422, 500))
         if (
             body_may_hold_error

@@ -47,10 +47,11 @@ class Call(NamedTuple):
 
     def _variable(self, match: re.Match[str]) -> str:
         """Return the argument that a matched variable names, in base64 or hex if it has that suffix."""
-        text: str = getattr(self, match[1] or "revision")
-        if match[2] == "_base64":
+        name, encoding_suffix = match.groups()  # both are None for ``$revision``
+        text: str = getattr(self, name or "revision")
+        if encoding_suffix == "_base64":
             return binascii.b2a_base64(text.encode(), newline=False).decode()
-        return text.encode().hex() if match[2] else text
+        return text.encode().hex() if encoding_suffix == "_hex" else text
 
 
 class Response(NamedTuple):
@@ -85,9 +86,8 @@ class HttpRegisters:
                 # The key length is unused: ``Template.filled`` computes Content-Length for each request.
                 template = Template(str(described["node"]), request, key_length=0, words=factory.words)
                 answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
-                max_connections = max(
-                    2, factory.max_connections // 3
-                )  # the three pools share the transport's limit
+                # The three pools share the transport's limit.
+                max_connections = max(2, factory.max_connections // 3)
                 pool = Pool(
                     factory.loop, factory.nodes, template.query, max_connections, answered, self._failed
                 )
@@ -109,12 +109,14 @@ class HttpRegisters:
         """Interpret a response as a value read, an empty register, a CAS conflict or a plain outcome."""
         key, call = token
         response = Response(classifier.judge(status, body, call.fill))
-        is_refused = response.outcome[0] == REFUSED
+        outcome_kind, _ = response.outcome
+        is_refused = outcome_kind == REFUSED
         if call.kind == READ and response.outcome is DONE:
             response = read_response(self._read, body)
         elif call.kind == READ and is_refused:  # a lookup's refusal means that the key is missing
             response = Response(DONE)
         elif call.kind == CAS and is_refused and (status // 100 == 2 or status in _CONFLICT_STATUSES):
+            # The comparison failed: a 2xx response says so in its body, and 409 or 412 by its status.
             response = Response((CONFLICT, ""))
         self._responded(key, at, response)
 

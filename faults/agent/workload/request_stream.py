@@ -86,7 +86,7 @@ class Stream:
             self._causes.setdefault(reason.cause, []).append(number)
         # Every definite failure is reported as refused, even that of a request that was never sent.
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
-        # There are too many distinct reasons, so keep only the part before the details.
+        # Once there are too many distinct reasons, drop the details that follow the colon.
         if reason not in reasons and len(reasons) >= _MAX_REASONS:
             reason = reason.partition(":")[0]
         reasons.setdefault(reason, []).append(number)

@@ -68,14 +68,17 @@ class RequestScheduler:
         if not heap:
             return
         # Each heap entry is (due time, insertion order, sender).
-        lag_s = now - min(self._armed_for, heap[0][0])
+        earliest_due_at, _, _ = heap[0]
+        lag_s = now - min(self._armed_for, earliest_due_at)
         for workload, max_lag_s in self._max_lags.items():
             if lag_s > max_lag_s:
                 self._max_lags[workload] = lag_s
         while heap[0][0] <= now:
             _, order, send = heap[0]
-            due = send(now)  # requests that are still overdue wait for the next tick
-            heapq.heapreplace(heap, (due if due > now else now + TURN_S, order, send))
+            next_due_at = send(now)
+            # Requests that are still overdue wait for the next tick.
+            next_call_at = next_due_at if next_due_at > now else now + TURN_S
+            heapq.heapreplace(heap, (next_call_at, order, send))
         self._arm(now)
 
     def max_lag(self, who: str) -> float:
@@ -89,7 +92,7 @@ class RequestScheduler:
         """Set the timerfd for the next due request, at least one tick and at most ``_MAX_SLEEP_S`` away."""
         if not self._heap:
             return
-        next_due_at = self._heap[0][0]
+        next_due_at, _, _ = self._heap[0]
         self._armed_for = at = min(max(next_due_at, now + TURN_S), now + _MAX_SLEEP_S)
         timer = self._timer
         timer.at_s = whole_s = int(at)

@@ -56,10 +56,10 @@ def omitted_files(evidence: Manifest, content: FolderContent) -> set[str]:
 
     def is_optional(name: str) -> bool:
         run = _run_of(name) or "."
-        top_name, _, rest = name.removeprefix(f"{run}/").partition("/")
-        if top_name == "logs":
+        top_name, _, subpath = name.removeprefix(f"{run}/").partition("/")
+        if top_name == "logs":  # the logs may be omitted only as a whole
             return run in runs and not os.path.lexists(content.path / run / top_name)
-        return run in runs and not rest and top_name not in _RESULTS
+        return run in runs and not subpath and top_name not in _RESULTS
 
     return set(filter(is_optional, evidence.files.keys() - content.files.keys()))
 
@@ -74,11 +74,9 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
     actual_hashes = found.files
     for path, sha256 in listed_hashes.items():
         if path in actual_hashes and actual_hashes[path] != sha256:
-            yield Finding(
-                path,
-                "changed",
-                "changed" if actual_hashes[path] else "changed: damaged or not a regular file",
-            )
+            is_readable = bool(actual_hashes[path])  # an unreadable file has an empty hash
+            text = "changed" if is_readable else "changed: damaged or not a regular file"
+            yield Finding(path, "changed", text)
     for path in _collapse_to_runs(listed_hashes.keys() - actual_hashes.keys(), actual_hashes):
         yield Finding(path, "missing", "missing")
     for path in _collapse_to_runs(actual_hashes.keys() - listed_hashes.keys(), listed_hashes):
@@ -150,10 +148,8 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
         if scenario.unavailable:
             raise ValueError(scenario.unavailable[0])
         recomputed = judge(scenario, Reader(run / "journal.jsonl"))
-        stored_results, recomputed_results = (
-            _comparable_results(stored_verdict),
-            _comparable_results(recomputed),
-        )
+        stored_results = _comparable_results(stored_verdict)
+        recomputed_results = _comparable_results(recomputed)
     except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
         return f"the run cannot be judged again: {error}", True
     if stored_verdict.verdict != recomputed.verdict:
@@ -188,11 +184,13 @@ def _format_result(result: Any) -> str:
     """Format an expectation's (verdict, recovery time) or a fault's (effective, healed) for a message."""
     if result is None:
         return "absent"
-    first, second = result
-    if isinstance(first, str):
-        return first if second is None else f"{first} after {second:g} s"
+    is_expectation = isinstance(result[0], str)
+    if is_expectation:
+        verdict, recovery_s = result
+        return str(verdict) if recovery_s is None else f"{verdict} after {recovery_s:g} s"
+    effective, healed = result
     labels = {True: "proved", False: "disproved", None: "unknown"}
-    return f"(injection {labels[first]}, healing {labels[second]})"
+    return f"(injection {labels[effective]}, healing {labels[healed]})"
 
 
 def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Finding]:

@@ -28,13 +28,14 @@ EXCLUDED = {"numpy"}
 def distributions() -> dict[str, metadata.Distribution]:
     """Return the installed transitive dependencies of ``seatrial[kubernetes]``."""
     distributions: dict[str, metadata.Distribution] = {}
+    # A requirement with the marker ``extra == 'NAME'`` belongs to an optional extra.
     pending = [
         requirement
         for requirement in metadata.requires("seatrial") or ()
         if "extra ==" not in requirement or f"'{EXTRA}'" in requirement
     ]
     while pending:
-        name = re.split(r"[^\w.-]", pending.pop())[0]
+        name = re.split(r"[^\w.-]", pending.pop())[0]  # without extras, version and markers
         try:
             distribution = metadata.distribution(name)
         except metadata.PackageNotFoundError:

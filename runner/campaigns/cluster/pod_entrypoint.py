@@ -189,18 +189,21 @@ def _run_from_stdin() -> None:
     PID.write_text(str(child.pid))
     if cancelled:
         child.send_signal(signal.SIGTERM)
+    stdin_fd, stdout_fd = 0, 1
     poll, pidfd = select.poll(), syscalls.pidfd_open(child.pid)
     poll.register(pidfd, select.POLLIN)
-    poll.register(0, select.POLLIN)
+    poll.register(stdin_fd, select.POLLIN)
+    # The pidfd becomes readable when the trial's process exits.
     while pidfd not in (ready := dict(poll.poll(HEARTBEAT_S * 1000))):
-        if 0 in ready:  # input or EOF on stdin
-            if not os.read(0, 4096):
-                poll.unregister(0)
+        if stdin_fd in ready:
+            is_eof = not os.read(stdin_fd, 4096)
+            if is_eof:
+                poll.unregister(stdin_fd)
             child.send_signal(signal.SIGTERM)
             continue
         # Nothing happened within the interval: send a blank line to keep the connection open.
         with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin
-            os.write(1, b"\n")
+            os.write(stdout_fd, b"\n")
     _write_exit_code(child.wait())
     _write_archive()
 

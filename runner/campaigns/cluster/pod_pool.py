@@ -211,10 +211,11 @@ class PodPool(TrialProcesses):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        """Stop the pods' threads, then delete the Job and its deployments. Warn about any leftovers."""
         super().__exit__(kind, error, trace)
         self._shutting_down.set()
         for _ in self._threads:
-            self._tasks.put(None)
+            self._tasks.put(None)  # wakes a thread that waits for a trial
         deadline = time.monotonic() + SHUTDOWN_WITHIN_S
         for thread in self._threads:  # Python crashes if a thread is in a TLS call at exit
             thread.join(max(deadline - time.monotonic(), 0))
@@ -304,13 +305,13 @@ class PodPool(TrialProcesses):
             raise
         try:
             code, output, directory = unpack(self._exchange(stream, trial), task.out, task.run)
-            run = json.dumps({"run": directory.name}) if directory else ""
+            run_json = json.dumps({"run": directory.name}) if directory else ""
             if directory and self._on_event:
                 common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
                 if verdict := read_verdict(directory):
                     self._on_event({**verdict, "event": "verdict", **common})
                 self._on_event({"event": "exit", "code": code, **common})
-            self._exits.put(ProcessExit(task.trial, code, run, output))
+            self._exits.put(ProcessExit(task.trial, code, out=run_json, err=output))
         except Exception as error:  # the gate waits for a result, whatever went wrong
             reason = f"the trial returned no result: {error}"
             # Treat the trial as killed.
@@ -329,7 +330,8 @@ class PodPool(TrialProcesses):
                         stops_sent = self._stop_requests
                         writer.write(b"end\n")
                         writer.flush()
-                    if select.select([reader], [], [], POLL_INTERVAL_S)[0]:
+                    readable, _, _ = select.select([reader], [], [], POLL_INTERVAL_S)
+                    if readable:
                         data = os.read(reader.fileno(), 1 << 16)
                         if not data:
                             break
@@ -341,10 +343,9 @@ class PodPool(TrialProcesses):
         finally:
             stream.end()
         if stream.status is None or stream.status.get("status") != "Success":
-            last_line = stream.stderr_tail.decode(errors="replace").strip().splitlines()[-1:]
-            raise NetworkError(
-                f"the connection to the worker pod was lost{f' ({last_line[0]})' if last_line else ''}"
-            )
+            error_lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()
+            detail = f" ({error_lines[-1]})" if error_lines else ""
+            raise NetworkError(f"the connection to the worker pod was lost{detail}")
         return bytes(archive).lstrip(b"\n")  # the pod sends blank lines as keep-alives
 
 

@@ -125,14 +125,14 @@ def unpack(result: bytes, out: Path, run: str = "") -> tuple[int, str, Path | No
     with tarfile.open(fileobj=io.BytesIO(result)) as tar:
         # The archive's file "code" has the exit code, and "said" the trial's output.
         texts = {name: tar.extractfile(name).read().decode(errors="replace") for name in ("code", "said")}  # type: ignore[union-attr]
-        runs = [m for m in tar.getmembers() if m.name.startswith("runs/")]
+        run_members = [member for member in tar.getmembers() if member.name.startswith("runs/")]
         directory = None
-        if runs:
-            name = runs[0].name.split("/")[1]
-            directory = _create_unique_directory(out, run or name)
-            for member in runs:
-                member.name = directory.name + member.name.removeprefix(f"runs/{name}")
-            tar.extractall(out, runs, filter="data")
+        if run_members:
+            archived_name = run_members[0].name.split("/")[1]  # NAME in "runs/NAME/…"
+            directory = _create_unique_directory(out, run or archived_name)
+            for member in run_members:
+                member.name = directory.name + member.name.removeprefix(f"runs/{archived_name}")
+            tar.extractall(out, run_members, filter="data")
     return int(texts["code"]), texts["said"], directory
 
 

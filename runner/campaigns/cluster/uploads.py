@@ -56,6 +56,7 @@ def pack(scenario: Scenario) -> bytes:
 def _credential_files(scenario: Scenario) -> Iterator[str]:
     """Yield existing certificates and tokens. They are not inputs, so ``references`` omits them."""
     for path_template in _credential_paths(scenario.resolved):
+        # A path with a per-node variable stands for the files of all nodes.
         pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(path_template))
         for match in glob.glob(pattern, root_dir=scenario.folder):
             if os.path.isfile(path := os.path.abspath(os.path.join(scenario.folder, match))):
@@ -76,12 +77,16 @@ def _credential_paths(value: Any, key: str = "") -> Iterator[str]:
 
 
 def _project_of(folder: Path) -> Path:
-    """Return the Git work tree that contains the folder, else the working directory if it does."""
+    """Return the root of the project that contains a folder.
+
+    That is the nearest Git work tree, else the working directory if it contains the folder, else the folder
+    itself. ``/`` and the home directory do not count as enclosing projects.
+    """
     ancestors = [path for path in (folder, *folder.parents) if path not in (Path("/"), Path.home())]
     fallback = Path.cwd() if Path.cwd() in ancestors else folder
     return next((path for path in ancestors if (path / ".git").exists()), fallback)
 
 
 def _belongs_to(project: Path, path: Path) -> bool:
-    """Return whether the path is in the project; a virtual environment works only on this machine."""
+    """Return whether a path is in the project and outside virtual environments, which are not portable."""
     return path.is_relative_to(project) and not any((p / "pyvenv.cfg").exists() for p in path.parents)

@@ -9,7 +9,7 @@ from faults.fields import has_selector
 from runner.judge.expressions import conjuncts
 from runner.predicates.available import Available
 from runner.predicates.progress import Progress
-from runner.scenario.model import Named, Scenario
+from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.windows import within_and_hold
 
 LONGEST_ELECTION_S = 30.0
@@ -42,25 +42,36 @@ def availability_of(scenario: Scenario) -> Availability | None:
     """
     units = scenario.network.units
     predicates = [
-        (e, part.predicate) for e in scenario.expect for part in conjuncts(e.that) if isinstance(part, Named)
+        (expectation, part.predicate)
+        for expectation in scenario.expect
+        for part in conjuncts(expectation.that)
+        if isinstance(part, Named)
     ]
+
+    def deadline_s(expectation: Expectation) -> float:
+        within_s, _hold_s = within_and_hold(expectation, units)
+        return within_s
+
     # An 'always' expectation takes precedence.
     for expectation, predicate in sorted(predicates, key=lambda pair: pair[0].phase != "always"):
         if isinstance(predicate, Available):
             return Availability(
                 predicate.within.seconds(units), predicate.fact, is_stated=expectation.phase == "always"
             )
-    deadlines = [within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after"]
+    deadlines = [deadline_s(expectation) for expectation in scenario.expect if expectation.phase == "after"]
     if not deadlines or "quorum" not in scenario.resolved["network"]:
         return None
+    # A workload that is restricted to some nodes may not reach the healthy quorum.
     if any(has_selector(load.to) for load in scenario.workload):
         return None
     progress_deadlines = [
-        (within_and_hold(e, units)[0], p.fact)
-        for e, p in predicates
-        if e.phase == "after" and isinstance(p, Progress)
+        (deadline_s(expectation), predicate.fact)
+        for expectation, predicate in predicates
+        if expectation.phase == "after" and isinstance(predicate, Progress)
     ]
-    if progress_deadlines:  # a fact such as 'finalized' may rise rarely
-        return Availability(*min(progress_deadlines))
+    if progress_deadlines:
+        # The deadline is not capped, because a fact such as 'finalized' may rise rarely.
+        shortest_deadline_s, fact = min(progress_deadlines)
+        return Availability(shortest_deadline_s, fact)
     # Without a ``progress`` expectation, only a workload can show availability.
     return Availability(min(LONGEST_ELECTION_S, max(deadlines))) if scenario.workload else None

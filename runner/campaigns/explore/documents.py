@@ -28,7 +28,7 @@ SYNC_START_UP_FILES = (
 
 
 def with_aged_volumes(scenario: Scenario) -> Scenario:
-    """Return a scenario whose documents write the nodes' start-up files to disk before the first fault."""
+    """Return the scenario with set-up steps that sync the nodes' start-up files before the first fault."""
     network = scenario.resolved["network"]
     steps = [step for step in network.get("setup") or () if step not in SYNC_START_UP_FILES]
     aged_network = {**network, "setup": [*steps, *SYNC_START_UP_FILES]}
@@ -41,8 +41,9 @@ def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
     expectations = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
     if availability := availability_of(scenario):
         expectations += availability.expectations()
+    replaced_or_dropped = ("timeline", "expect", "abort", "about", RESOLVED)
     return {
-        **{k: v for k, v in document.items() if k not in ("timeline", "expect", "abort", "about", RESOLVED)},
+        **{key: value for key, value in document.items() if key not in replaced_or_dropped},
         "limits": {**(document.get("limits") or {}), "lose_quorum": True},
         "timeline": list(timeline),
         # Generalized expectations may be equal, so duplicates are removed.
@@ -53,7 +54,10 @@ def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
 
 def _generalize(expectation: Mapping[str, Any]) -> Mapping[str, Any]:
     """Make an expectation apply after all faults instead of after a step, and drop its ``despite``."""
-    return {k: "faults" if k == "after" else v for k, v in expectation.items() if k != "despite"}
+    generalized = {key: value for key, value in expectation.items() if key != "despite"}
+    if "after" in generalized:
+        generalized["after"] = "faults"
+    return generalized
 
 
 def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Plan | None, str]:

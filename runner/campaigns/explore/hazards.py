@@ -16,7 +16,7 @@ def hazards(timeline: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 
 
 def hazardous_defaults(space: SearchSpace, labels: Collection[str]) -> set[int]:
-    """Return the default templates that have one of these labels."""
+    """Return the indexes of the default step templates that have one of these labels."""
     return {template for template in space.defaults if _hazard(space.templates[template]) in labels}
 
 
@@ -27,7 +27,7 @@ def cuts_power(step: Mapping[str, Any]) -> bool:
 
 
 def power_loss_defaults(space: SearchSpace) -> set[int]:
-    """Return the default templates that discard unsynced writes."""
+    """Return the indexes of the default step templates that discard unsynced writes."""
     return {template for template in space.defaults if cuts_power(space.templates[template])}
 
 
@@ -43,7 +43,8 @@ def _hazard(step: Mapping[str, Any]) -> str:
     """Return the label of a step that exceeds the usual fault model, or "" for any other step."""
     kind = kind_of(step)
     fields = step[kind] if isinstance(step.get(kind), Mapping) else {}
-    if fields.get("wipe", kind == "churn"):  # churn wipes by default
+    wipes_by_default = kind == "churn"
+    if fields.get("wipe", wipes_by_default):
         return "disk wipe"
     if kind == "starve" and fields.get("disk") == "full":
         return "full disk"

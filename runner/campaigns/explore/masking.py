@@ -47,7 +47,11 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
 
 
 def _is_observable(node: str, phase: PlannedPhase, needs_writes: bool) -> bool:
-    """Check that a node has a process and, if it must write, a quorum and no second system call rule."""
+    """Return whether a fault's effect on a node can be measured in this phase.
+
+    The node must not be down. If the fault shows only when the node writes (``needs_writes``), the node must
+    be in a component that has a quorum, and must not have a second system call rule.
+    """
     if not needs_writes:
         return phase.model.status_of(node).status is not Status.DOWN
     rules = phase.model.on_nodes(SyscallRules).get(node, SyscallRules()).rules
@@ -72,8 +76,8 @@ def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Seq
     during = [phase for phase in predicted if occurrence.name in phase.active]
     after = [phase for phase in predicted if phase.start_s >= occurrence.last_s]
     # The heal is measured once, in the first phase that is not too short for any measurement.
-    heal = [phase for phase in after if _length_s(phase) > SETTLE_S + BEFORE_END_S][:1]
-    return any(map(is_usable, during)) and all(map(is_usable, heal))
+    heal_phase = next((phase for phase in after if _length_s(phase) > SETTLE_S + BEFORE_END_S), None)
+    return any(map(is_usable, during)) and (heal_phase is None or is_usable(heal_phase))
 
 
 def _length_s(phase: PlannedPhase) -> float:

@@ -48,4 +48,5 @@ def _standalone_operations(scenario: Scenario) -> list[str]:
     """Return the names of the operations, except those that only undo another operation."""
     operations = scenario.network.operations
     undos = {operation.undo for operation in operations.values()}
+    # An operation that has an ``undo`` of its own also runs by itself, even if it undoes another.
     return [name for name, operation in operations.items() if operation.undo or name not in undos]

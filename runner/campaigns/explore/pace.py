@@ -68,12 +68,14 @@ class Pace:
         )
 
     def scale(self, suited_s: float = NOMINAL_S) -> int:
-        """Return the factor for durations that suit a recovery or election of ``suited_s``.
+        """Return the factor by which to stretch fault durations to this network's pace.
 
-        It is a power of two, so that measurement noise rarely changes the schedules of a seed.
+        The unscaled durations suit a network that recovers or elects a leader within ``suited_s``. The factor
+        is a power of two, so that measurement noise rarely changes the schedules of a seed.
         """
         slowest_s = max(self.recovery_s or 0.0, self.election_s or 0.0, suited_s)
-        return min(MAX_SCALE, 1 << ceil(log2(slowest_s / suited_s)))
+        doublings = ceil(log2(slowest_s / suited_s))
+        return min(MAX_SCALE, 1 << doublings)
 
     def scaled(self, steps: Schedule, space: SearchSpace) -> Schedule:
         """Stretch a round's times to the network's pace, unless it has a fault that the user requested."""
@@ -94,7 +96,8 @@ class Pace:
     def to_json(self) -> dict[str, Any]:
         """Serialize the medians and the factor of the short faults."""
         times = {"recovery_s": self.recovery_s, "election_s": self.election_s}
-        return {**{k: None if s is None else round(s, 1) for k, s in times.items()}, "scale": self.scale()}
+        rounded = {name: None if seconds is None else round(seconds, 1) for name, seconds in times.items()}
+        return {**rounded, "scale": self.scale()}
 
 
 def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]) -> Timings:
@@ -121,6 +124,7 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
             end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
         ]
         for end in recovered_rounds:
+            # An expectation recovered when it began to hold, or else when its window opened.
             recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
             timings.recoveries.append((end, max(end, recovered_at - timeline_start)))
         timings.elections.extend(
@@ -130,7 +134,7 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
 
 
 def _leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
-    """Return the nodes whose fact ``leader`` is true, or names themselves."""
+    """Return the responding nodes that claim to lead: their ``leader`` fact is true, or refers to them."""
     facts = {name: node.facts for name, node in snapshot.nodes.items() if node.answers}
     names_itself = resolve_node_reference("leader", facts, {node.name: node.address for node in roster.nodes})
     return {

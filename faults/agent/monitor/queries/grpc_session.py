@@ -97,9 +97,8 @@ class GrpcSession:
         block = hpack.encode(query.headers)
         for offset in range(0, len(block), _MAX_FRAME):
             flags = END_HEADERS if offset + _MAX_FRAME >= len(block) else 0
-            self._output += frame(
-                CONTINUATION if offset else HEADERS, flags, self._stream, block[offset:][:_MAX_FRAME]
-            )
+            kind = HEADERS if offset == 0 else CONTINUATION
+            self._output += frame(kind, flags, self._stream, block[offset : offset + _MAX_FRAME])
         self._unsent = query.data
 
     def output(self) -> bytes:
@@ -174,7 +173,9 @@ class GrpcSession:
     def _take_control(self, kind: int, flags: int, payload: bytes) -> None:
         """Handle a frame about the whole connection: SETTINGS, PING, WINDOW_UPDATE or GOAWAY."""
         if kind == SETTINGS and not flags & ACK:
-            window = dict(struct.iter_unpack(">HI", payload)).get(_INITIAL_WINDOW_SIZE, self._initial_window)
+            settings = dict(struct.iter_unpack(">HI", payload))  # 16-bit identifier → 32-bit value
+            window = settings.get(_INITIAL_WINDOW_SIZE, self._initial_window)
+            # A new initial window size also changes the open stream's window, by the difference.
             self._stream_window += window - self._initial_window
             self._initial_window = window
             self.is_established = True
@@ -223,7 +224,7 @@ class GrpcSession:
                     return
                 message = bytes(self._partial_message[_MESSAGE_HEADER_BYTES:end])
                 del self._partial_message[:end]
-                if is_compressed:  # gzip or deflate
+                if is_compressed:  # adding 32 makes zlib detect gzip or deflate from the header
                     message = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(message, MAX_BODY)
                 self.messages.append(message)
                 size = len(message)
@@ -234,6 +235,7 @@ class GrpcSession:
                 self.cancel(self._success())
 
     def _success(self) -> Outcome:
+        """Return the outcome of a successful call: status 200, and a JSON list of base64 messages."""
         return Outcome(200, json.dumps([b64encode(message).decode() for message in self.messages]).encode())
 
     def _finish(self, is_open: bool = False) -> None:

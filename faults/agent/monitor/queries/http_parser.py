@@ -44,9 +44,8 @@ def _read_head(raw_head: bytes) -> _Head:
         raise MalformedResponse("not an HTTP response")
     if status < 200:
         return _Head(status)
-    length, chunked, keep_alive = _framing(
-        head, status, newer=status_line is not None and status_line[1] == b"1"
-    )
+    is_http_1_1 = status_line is not None and status_line[1] == b"1"
+    length, chunked, keep_alive = _framing(head, status, newer=is_http_1_1)
     location = _LOCATION.search(raw_head) if status // 100 == 3 else None
     for encoding in _ENCODING.findall(head):
         if encoding != b"identity":
@@ -135,6 +134,7 @@ class Response:
         return False
 
     def _complete(self, body: bytes) -> bool:
+        """Store the finished body. Always return True, which callers pass on as "complete"."""
         self.body, self._data = body, b""
         return True
 
@@ -149,8 +149,9 @@ class Response:
             if len(self._data) >= MAX_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
                 raise MalformedResponse("not an HTTP response")
             return False
-        raw, self._data = self._data[: end + 2], self._data[end + 4 :]
-        head = _read_head(raw)
+        # Keep the last header's CRLF, which the header patterns need, and skip the blank line.
+        raw_head, self._data = self._data[: end + 2], self._data[end + 4 :]
+        head = _read_head(raw_head)
         self.status = head.status
         # Discard an interim (1xx) response.
         if head.status < 200:
@@ -171,13 +172,14 @@ class Response:
             if length == 0:
                 self._data = data[offset:]
                 return self._consume_trailer(start - offset)
-            if len(data) < start + length + 2:  # the chunk or its closing CRLF is incomplete
+            end = start + length
+            if len(data) < end + 2:  # the chunk or its closing CRLF is incomplete
                 break
-            if data[start + length : start + length + 2] != b"\r\n":
+            if data[end : end + 2] != b"\r\n":
                 raise MalformedResponse("an HTTP chunk is longer than its declared size")
-            self._body.append(data[start : start + length])
+            self._body.append(data[start:end])
             self._size += length
-            offset = start + length + 2
+            offset = end + 2
         self._data = data = data[offset:]
         # A size line that does not match is invalid once it is complete or too long.
         if size_line is None and (b"\n" in data[:_MAX_CHUNK_LINE] or len(data) >= _MAX_CHUNK_LINE):
@@ -188,11 +190,12 @@ class Response:
         """Complete a chunked response if its trailer, which begins at ``start``, has fully arrived."""
         trailer = self._data[start:]
         # The trailer ends with a blank line, and may consist of nothing else.
-        trailer_end = 2 if trailer.startswith(b"\r\n") else trailer.find(b"\r\n\r\n") + 4
-        if trailer_end == 3:  # ``find`` returned -1: the blank line has not arrived yet
+        terminator = b"\r\n" if trailer.startswith(b"\r\n") else b"\r\n\r\n"
+        _, found_terminator, excess = trailer.partition(terminator)
+        if not found_terminator:
             if len(trailer) > MAX_HEAD:
                 raise MalformedResponse("too large")
             return False
-        if len(trailer) > trailer_end:
+        if excess:
             raise MalformedResponse("the HTTP response is longer than declared")
         return self._complete(b"".join(self._body))

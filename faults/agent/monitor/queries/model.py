@@ -109,10 +109,12 @@ class QueryResult:
 
     def describe(self) -> dict[str, Any]:
         """Return the outcome in the protocol's reply format."""
-        why = {"why": self.why} if self.why else {}
+        why_field = {"why": self.why} if self.why else {}
         if self.status:
-            return {"status": self.status, "body": self.body.decode("utf-8", "replace"), "at": self.at} | why
-        return {"status": 0, "at": self.at} | why | ({"code": self.code} if self.code else {})
+            body = self.body.decode("utf-8", "replace")
+            return {"status": self.status, "body": body, "at": self.at} | why_field
+        code_field = {"code": self.code} if self.code else {}
+        return {"status": 0, "at": self.at} | why_field | code_field
 
 
 class Exchange:
@@ -361,6 +363,7 @@ def _string_field(described: Mapping[str, Any], name: str, default: str | None =
 
 
 def _seconds_field(described: Mapping[str, Any], name: str, node: str) -> float | None:
+    """Return an optional duration field in seconds, or None if it is absent. Raises Refused."""
     value = described.get(name)
     if value is None:
         return None
@@ -370,6 +373,7 @@ def _seconds_field(described: Mapping[str, Any], name: str, node: str) -> float 
 
 
 def _string_list(described: Mapping[str, Any], name: str, node: str) -> tuple[str, ...]:
+    """Return an optional field that lists non-empty strings; empty if it is absent. Raises Refused."""
     strings = described.get(name)
     if strings is None:
         return ()

@@ -93,7 +93,8 @@ def read_tls(described: Any, protocol: str = "http/1.1") -> TlsClient:
         and all(0 < len(label) < 64 for label in server_name.split("."))
     ):
         raise Refused(f"'tls.server_name' is not a valid host name: {server_name!r}")
-    return _client(_context(ca, cert, key, described.get("verify") is not False, protocol), server_name or "")
+    verify = described.get("verify") is not False  # on by default
+    return _client(_context(ca, cert, key, verify, protocol), server_name or "")
 
 
 _client = lru_cache(maxsize=4096)(TlsClient)
