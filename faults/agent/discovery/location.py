@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-import re
 import socket
 import struct
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -28,6 +27,7 @@ from faults.agent.discovery.lookup import (
     find_in,
 )
 from faults.agent.discovery.pod_containers import PodContainers
+from faults.agent.kernel.mounts import list_mounts
 from faults.agent.kernel.netlink import DUMP, Netlink, each
 from faults.agent.kernel.syscalls import net_namespace, setns
 from faults.agent.monitor.cgroup_pids import pids_in
@@ -360,17 +360,9 @@ def namespace_of(inode: int) -> int | None:
 
 def _bind_mounts_of(inode: int) -> list[str]:
     """List a network namespace's bind mounts, in this container or on the host. Raises OSError."""
-    paths = []
-    for root in ("/proc/self/root", "/proc/1/root"):
-        with open(f"{os.path.dirname(root)}/mountinfo") as file:
-            for line in file:
-                fields = line.split()
-                # Field 3 is the mount's root, and field 4 its mount point.
-                if fields[3] == f"net:[{inode}]":
-                    paths.append(root + _unescaped(fields[4]))
-    return paths
-
-
-def _unescaped(path: str) -> str:
-    """Decode the octal escapes in a mountinfo path."""
-    return re.sub(r"\\([0-7]{3})", lambda m: chr(int(m[1], 8)), path)
+    return [
+        f"{process}/root{mount.point}"
+        for process in ("/proc/self", "/proc/1")
+        for mount in list_mounts(f"{process}/mountinfo")
+        if mount.root == f"net:[{inode}]"
+    ]

@@ -9,6 +9,8 @@ from __future__ import annotations
 import os
 from typing import NamedTuple
 
+from faults.agent.kernel.mounts import list_mounts
+
 CPU, MEMORY, IO = "cpu", "memory", "blkio"
 """``blkio`` is v1 only. The v2 ``io`` controller does not throttle previously written files."""
 ACCOUNT = "cpuacct"
@@ -57,19 +59,14 @@ class Hierarchy(NamedTuple):
 def find() -> list[Hierarchy]:
     """List the mounted cgroup hierarchies, without duplicates."""
     hierarchies: dict[tuple[int, frozenset[str]], Hierarchy] = {}
-    with open("/proc/self/mountinfo") as file:
-        for line in file:
-            # Fields 3 and 4 are the root and the mount point. The type follows "-", and the options are last.
-            fields = line.split()
-            file_system, options = fields[fields.index("-") + 1], fields[-1].split(",")
-            mount, root = _unescaped(fields[4]), _unescaped(fields[3])
-            if file_system == "cgroup2":
-                controllers = frozenset(read(mount + "/cgroup.controllers").split())
-                hierarchies.setdefault((2, frozenset()), Hierarchy(2, controllers, mount, root))
-            elif file_system == "cgroup":
-                controllers = frozenset(options) & {CPU, MEMORY, ACCOUNT, IO}
-                if controllers:
-                    hierarchies.setdefault((1, controllers), Hierarchy(1, controllers, mount, root))
+    for root, mount, file_system, options in list_mounts():
+        if file_system == "cgroup2":
+            controllers = frozenset(read(mount + "/cgroup.controllers").split())
+            hierarchies.setdefault((2, frozenset()), Hierarchy(2, controllers, mount, root))
+        elif file_system == "cgroup":
+            controllers = frozenset(options) & {CPU, MEMORY, ACCOUNT, IO}
+            if controllers:
+                hierarchies.setdefault((1, controllers), Hierarchy(1, controllers, mount, root))
     return list(hierarchies.values())
 
 
@@ -110,8 +107,3 @@ def table(path: str) -> dict[str, int]:
 def processes(folder: str) -> list[int]:
     """List the pids in a cgroup. Processes outside this PID namespace appear as 0."""
     return [int(pid) for pid in read(folder + "/cgroup.procs").split()]
-
-
-def _unescaped(path: str) -> str:
-    """Decode the octal escapes with which mountinfo writes spaces and other special characters."""
-    return path.encode().decode("unicode_escape") if "\\" in path else path

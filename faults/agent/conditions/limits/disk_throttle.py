@@ -14,6 +14,7 @@ from typing import Any
 
 from faults.agent.conditions.limits.cgroup_hierarchies import read
 from faults.agent.conditions.limits.cgroups import Cgroup, CgroupError
+from faults.agent.kernel.mounts import mount_at
 from faults.agent.kernel.syscalls import reconfigure
 
 _READ, _WRITE = "blkio.throttle.read_bps_device", "blkio.throttle.write_bps_device"
@@ -36,14 +37,8 @@ def device_of(folder: str) -> str:
 
 def mounted_at(folder: str) -> str | None:
     """Return the file system type if the folder is a mount point, otherwise None."""
-    file_system = None
-    with open("/proc/self/mountinfo") as file:
-        for line in file:
-            fields = line.split()
-            # Field 4 is the escaped mount point, and the type follows the "-". The last mount wins.
-            if fields[4].encode().decode("unicode_escape") == os.path.realpath(folder):
-                file_system = fields[fields.index("-") + 1]
-    return file_system
+    mount = mount_at(folder)
+    return mount.file_system if mount else None
 
 
 def require_mount_point(folder: str) -> None:
@@ -102,12 +97,5 @@ def undo_sync_mount(record: Mapping[str, Any]) -> str | None:
 
 def writes_through(folder: str) -> bool:
     """Return whether the folder is mounted with ``sync``."""
-    with open("/proc/self/mountinfo") as file:
-        rows = [line.split() for line in file]
-    # Field 4 is the escaped mount point, and the last field holds the superblock options.
-    mounts = [row for row in rows if row[4].encode().decode("unicode_escape") == os.path.realpath(folder)]
-    if not mounts:
-        return False
-    visible_mount = mounts[-1]  # a later mount hides the earlier ones
-    superblock_options = visible_mount[-1].split(",")
-    return "sync" in superblock_options
+    mount = mount_at(folder)
+    return mount is not None and "sync" in mount.superblock_options
