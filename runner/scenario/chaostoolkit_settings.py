@@ -21,7 +21,7 @@ from runner.scenario.pydantic_errors import validate_model
 
 KEY = "chaostoolkit"
 REDACTED = "***"
-_EXTERNAL_SECRET_TYPES = frozenset({"env", "vault"})
+_EXTERNAL_SECRET_TYPES = ("env", "vault")
 """Secret types that refer to an external source instead of containing the value."""
 _EXPRESSIONS = frozenset({"when", "until", "roll"})
 _VARIABLE = re.compile(r"\$\{([^}]*)\}")

@@ -434,7 +434,9 @@ def _assign_stakes(
     else:
         stakes = _round_robin(ensure_list(stake), members, loc, context)
     if stakes is not None and any(not 0 < value < 1e15 for value in stakes):
-        context.report.add(loc, "every stake must be more than 0")
+        context.report.add(
+            loc, "every stake must be more than 0 and less than 1e15; only their ratios matter"
+        )
         return None
     return None if stakes is None else tuple(float(value) for value in stakes)
 

@@ -242,9 +242,10 @@ class PodPool(TrialProcesses):
         # After a stop, or with every pod lost, no queued trial can start: report each as aborted.
         if self.stopped or len(self._lost_pods) == self._settings.count:
             reason = NOT_STARTED if self.stopped else next(iter(self._lost_pods.values()))
-            while not self._tasks.empty():
-                if task := self._tasks.get():
-                    self._exits.put(_not_started(task, reason))
+            with contextlib.suppress(queue.Empty):  # a pod's thread may take the last task at any time
+                while True:
+                    if task := self._tasks.get_nowait():
+                        self._exits.put(_not_started(task, reason))
         try:
             ended.append(self._exits.get(timeout=0 if ended else within_s))
             self._unfinished_trials -= 1

@@ -78,11 +78,11 @@ def size() -> tuple[int, int]:
 def _write(stream: TextIO, text: str) -> None:
     """Write and flush, replacing characters that cannot be encoded. Write errors are not raised."""
     try:
-        stream.write(text)
-        stream.flush()
-    except UnicodeEncodeError:
-        encoding = stream.encoding or "ascii"
-        stream.write(text.encode(encoding, "replace").decode(encoding))
+        try:
+            stream.write(text)
+        except UnicodeEncodeError:
+            encoding = stream.encoding or "ascii"
+            stream.write(text.encode(encoding, "replace").decode(encoding))
         stream.flush()
     except BrokenPipeError:
         _redirect_to_null(stream)

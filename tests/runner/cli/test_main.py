@@ -237,6 +237,15 @@ def test_colour_output_respects_no_color_dumb_terminals_and_the_option(
     assert console.paint(Terminal(), wanted=requested).on is coloured
 
 
+def test_text_that_cannot_be_encoded_raises_no_error_on_a_broken_pipe(monkeypatch):
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "w", encoding="ascii") as stream:
+        monkeypatch.setattr(sys, "stdout", stream)
+        console.out("n1 → n2")
+        assert console.flush(stream)
+
+
 def test_output_has_no_colours_when_not_on_a_terminal(call):
     assert "\x1b" not in call("explain").output
 

@@ -226,6 +226,11 @@ def test_inline_secrets_are_redacted_from_the_saved_scenario():
     assert list(redacted_secrets(parsed.chaostoolkit.secrets)) == []
 
 
+def test_secret_group_named_type_is_redacted_like_any_other():
+    parsed = valid_scenario(scenario(more="chaostoolkit: {secrets: {type: {pin: 90210}}}\n"))
+    assert without_secrets(parsed.resolved)["chaostoolkit"]["secrets"] == {"type": {"pin": "***"}}
+
+
 def test_scenario_parameters_are_merged_into_the_toolkit_configuration():
     more = "parameters: {lasting: 5s, base: x}\nchaostoolkit: {configuration: {base: y, other: '$z'}}\n"
     step = "{at: 1s, activity: {provider: {type: process, path: '${lasting}', configuration: [base]}}}"
