@@ -42,7 +42,7 @@ class _Message(ctypes.Structure):
 
 def _sockaddr(host: str, port: int) -> bytes:
     """Encode a ``struct sockaddr_in`` or ``sockaddr_in6``."""
-    # The address family is in host byte order, and the rest in network byte order.
+    # The address family is in host byte order, and the port and address in network byte order.
     if ":" in host:
         address, flow_info, scope_id = socket.inet_pton(socket.AF_INET6, host), 0, 0
         return struct.pack("=H", socket.AF_INET6) + struct.pack("!HI16sI", port, flow_info, address, scope_id)
