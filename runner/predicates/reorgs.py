@@ -89,6 +89,9 @@ class _NodeReorgs:
         """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg.
 
         ``tip`` is the reported (height, hash), if any, and ``self.tip`` the node's previous height.
+
+        ``points`` are the (height, hash) pairs reported at the time ``t``, and ``restarts`` the times of the
+        node's restarts.
         """
         tip_height = tip[0] if tip else self.tip
         has_fallen = tip_height < self.tip
@@ -146,7 +149,10 @@ class _NodeReorgs:
         return min_depth, max(min_depth, max_depth - len(empty - filled))
 
     def _store_block(self, t: float, height: int, digest: str, tip: int) -> None:
-        """Store a block. If its height was reported earlier, record whether it was kept or replaced."""
+        """Store a block. If its height was reported earlier, record whether it was kept or replaced.
+
+        ``t`` is the time of the report, and ``tip`` the node's height at that time.
+        """
         old, first_seen = self._blocks.get(height), t
         first_seen_by_height = self._first_seen_empty if digest == EMPTY else self._first_seen_filled
         first_seen_by_height.setdefault(height, t)
@@ -269,6 +275,8 @@ class Reorgs:
         """Return the bounds on the node's deepest reorg from the time ``since`` on.
 
         Where a reorg may have gone unobserved, it adds only to the upper bound.
+
+        ``sample_s`` is the sampling interval. The result is ``searching`` while queries may still narrow it.
         """
         self._catch_up()
         node_reorgs = self._nodes.get(node) or _NodeReorgs()

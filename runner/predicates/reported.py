@@ -56,7 +56,10 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     """
     evidence = examine(view)
     baseline = graph_baseline(view) if graph in view.now.reported else None
-    if baseline is None or graph not in baseline.mutual or not (one_sided := _one_sided(view, graph)):
+    if baseline is None or graph not in baseline.mutual:
+        return evidence
+    one_sided = _one_sided(view, graph)
+    if not one_sided:
         return evidence
     reported = view.now.reported[graph]
     lists = {node: peers.difference(one_sided.get(node, ())) for node, peers in reported.lists.items()}

@@ -80,7 +80,10 @@ class SampleChanges:
         points: Mapping[str, Sequence[Sequence[Any]]],
         retained_facts: frozenset[str] | None,
     ) -> None:
-        """Sort the changed facts of a group of nodes by type: absent, number, block or text."""
+        """Sort the changed facts of a group of nodes by type: absent, number, block or text.
+
+        ``points`` has further (height, hash) pairs by fact. Only ``retained_facts`` are kept; None keeps all.
+        """
         for name, value in facts.items():
             if retained_facts is not None and name not in retained_facts:
                 continue

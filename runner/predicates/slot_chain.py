@@ -97,7 +97,10 @@ class SlotChains:
         )
 
     def walk(self, node: str, lowest: int) -> Iterator[Link]:
-        """Yield the known blocks of a node's chain, from its head down to the slot ``lowest``."""
+        """Yield the known blocks of a node's chain, from its head down to the slot ``lowest``.
+
+        Each link also counts the empty slots directly below its block: 0 if the block's parent is unknown.
+        """
         block = self.tip(node)
         while block is not None and block.slot >= lowest:
             previous = self._parent(block)

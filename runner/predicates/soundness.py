@@ -33,7 +33,11 @@ _REMEDIES = {
 
 
 def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
-    """Derive the result: violated with a counterexample, held with enough coverage, otherwise unknown."""
+    """Derive the result: violated with a counterexample, held with enough coverage, otherwise unknown.
+
+    ``needs`` has the observations that the predicate requires. After a lost host or a failed command
+    (``view.now.lost``), a result that the loss could explain becomes unknown.
+    """
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
         finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
@@ -207,7 +211,11 @@ def _decided(
 
 
 def _undecided(evidence: Evidence, nodes: Mapping[str, NodeEvidence], counts: Counter[Observed]) -> Finding:
-    """Return an unknown result, explained by silent nodes first, then by gaps, then by pending nodes."""
+    """Return an unknown result, explained by silent nodes first, then by gaps, then by pending nodes.
+
+    Pending nodes still await an observation. If they are the only cause, the result is not a coverage gap
+    (``neutral``): it is merely too ``early`` in the window.
+    """
     cause = next(kind for kind in (Observed.SILENT, Observed.GAP, Observed.PENDING) if counts[kind])
     reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is cause})
     remedy = evidence.remedy if evidence.remedy and cause is Observed.GAP else _REMEDIES[cause]

@@ -40,6 +40,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         if view.phase == "after":
             # An 'after' window opens only once the node is back. If it restarted just before, use the value
             # from before that restart, so that a change across the restart counts.
+            # ``view.begun`` is when the window's fault began.
             earliest_restart = max(view.begun - view.sample_s, window_start - resolution_s(view.sample_s))
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
             if restarts:

@@ -32,6 +32,8 @@ class Up(NodePredicate, name="up"):
             node = view.node(name)
             if not view.is_running(name):
                 return Observed.MISMATCH, f"is {node.status}"
+            # ``unready`` is why the readiness check has not passed. A node that does not respond is returned
+            # as a match here, because the required response (``needs``) is checked afterwards.
             if node.unready is not None and node.answers:
                 # The start-up grace does not apply in a window with a deadline, or to explicitly selected
                 # targets.

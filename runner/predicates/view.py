@@ -32,7 +32,10 @@ class View(Instant):
         return self.since if start is None else start + self.sample_s
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
-        """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer)."""
+        """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).
+
+        The nodes in ``without`` are left out of the view's roster. Views are cached.
+        """
         memory = self.memory.by_layer.get(layer)
         if memory is None and not without:
             return self

@@ -80,7 +80,11 @@ class Visibility:
                 polls_by_node.setdefault(node, []).append((float(requested_at), t))
 
     def fall_silent(self, node: str, since: float) -> None:
-        """Record that a node stopped responding. A lone poll before that says nothing about its interval."""
+        """Record that a node stopped responding. A lone poll before that says nothing about its interval.
+
+        ``since`` is the time of the last sample before the silence. Each lone poll is set aside until the
+        node resumes.
+        """
         self.silent[node] = since
         for fact, polls_by_node in self.polls.items():
             if len(polls_by_node.get(node, ())) == 1:

@@ -28,13 +28,17 @@ def over_selections(
 
     A node is uncertain if it is not known whether it meets a filter. The result stands only if it is the same
     with every subset of the uncertain nodes added. Otherwise, or if they are too many to try, it is unknown.
+
+    ``filtered`` are the target fields that have a ``where``. With ``cumulative``, a node is selected if it
+    has met the filter at any time in the window.
     """
 
     def judge_with(selected: frozenset[Selected]) -> Finding:
         finding = judge(replace(view, selected=selected))
         # A neutral result that is not merely too early means that there was no node to check.
-        nothing_selected = outcomes and not selected and finding.neutral and not finding.early
-        if nothing_selected and not cumulative:
+        had_no_targets = finding.neutral and not finding.early
+        no_candidate_is_selected = bool(outcomes) and not selected
+        if no_candidate_is_selected and had_no_targets and not cumulative:
             return _empty_selection(filtered[0], view, finding)
         return finding
 

@@ -75,6 +75,7 @@ class WorkloadPredicate(Predicate):
                 else "writes are read back at the end"
             )
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
+        # ``overall`` marks a claim about the whole run, as opposed to one window.
         evidence = replace(self.examine_load(load, view), overall=self.whole_run)
         if self.lookup == "find":
             evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
@@ -300,6 +301,7 @@ def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
 def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
     not_yet_included = missing(load).pending
+    # The gap is always attached, but is reported only if too few writes were read back.
     gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
     if not_yet_included:
         text = (
@@ -327,11 +329,12 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
     coverage = sorted(evidence.coverage, key=lambda item: item.required is None and item.minimum == 0)
     return replace(
         evidence,
-        summary=evidence.summary and f"{name}: {evidence.summary}",
-        counterexample=evidence.counterexample and f"{name}: {evidence.counterexample}",
+        summary=f"{name}: {evidence.summary}" if evidence.summary else "",
+        counterexample=f"{name}: {evidence.counterexample}" if evidence.counterexample else "",
         coverage=tuple(
-            replace(item, unit=item.unit + suffix, gap=item.gap and label(item.gap)) for item in coverage
+            replace(item, unit=item.unit + suffix, gap=label(item.gap) if item.gap else None)
+            for item in coverage
         ),
         gaps=tuple(map(label, evidence.gaps)),
-        pending=evidence.pending and label(evidence.pending),
+        pending=label(evidence.pending) if evidence.pending else None,
     )

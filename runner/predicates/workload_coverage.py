@@ -50,6 +50,8 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
 
     A missing key counts only if the lookup has found a written key. A found key counts only if the lookup has
     rejected a key that was never sent.
+
+    ``lookup`` is ``find`` or ``read``. If it never found a written key, the evidence is replaced by a gap.
     """
     controls = load.controls[lookup]
     if not controls.finds_written:
@@ -90,7 +92,10 @@ def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
 
 
 def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
-    """Require the final read-back, from every node that should be running or from at least one."""
+    """Require the final read-back, from every node that should be running or from at least one.
+
+    With ``every_node``, unrecorded responses and blocks that may be outdated are gaps too.
+    """
     unread = missing(load).unread
     required = len(load.running_readers)
     if unread:
@@ -99,6 +104,7 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
     else:  # reported only if no node is required
         gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
+    # A coverage's gap is reported only if fewer nodes than its minimum were read (None: all required nodes).
     node_coverage = Coverage(
         "nodes", required - len(unread), required, minimum=None if every_node else 1, gap=gap
     )
@@ -130,7 +136,7 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
             gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last_sent)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
         requests = load.during[fault]
-        if requests.due == requests.missed:
+        if requests.due == requests.missed:  # none of the scheduled requests was sent
             gaps.append(Gap(f"no request was sent during {fault}", sending_remedy(load)))
         # ``overall`` marks a claim about the whole run.
         elif not requests.acknowledged and evidence.overall:

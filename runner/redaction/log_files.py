@@ -49,9 +49,8 @@ def _rewrite(path: Path) -> Shifts:
         with temporary.open("xb") as file:
             bytes_read = previous_shift = 0
             for block in _blocks(path):
-                original, redacted = (
-                    text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block))
-                )
+                redacted = REGISTRY.text(block).encode(errors="surrogateescape")
+                original = block.encode(errors="surrogateescape")
                 ends = zip(_line_ends(original, bytes_read), _line_ends(redacted, file.tell()), strict=False)
                 for old_end, new_end in ends:
                     # Record a line only where the accumulated shift changes.

@@ -160,7 +160,11 @@ class ExpectationStatus:
         return any(change and change.done + delay_s <= now for change in changes)
 
     def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
-        """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window."""
+        """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window.
+
+        ``pending`` is the window's current status. The announced status is remembered, so that each change is
+        reported once.
+        """
         announced = self._announced.get(name)
         if pending.state == "held":
             self._failing_since.pop(name, None)

@@ -234,6 +234,8 @@ def _draw_trials(
     """Draw a ring for each observed value, and one open triangle with a count for the others.
 
     A single observed value is skipped, because it equals the median.
+
+    Trials without a value are censored, and their triangle is drawn at the y coordinate ``censored_y``.
     """
     # ``each`` has one value per trial (None if censored), and ``middle`` is their median.
     is_single = len(cell.each) == 1

@@ -482,6 +482,7 @@ class ProgressReporter:
     def _on_heal(self, event: Event) -> list[ProgressLine]:
         """Report that all faults are being healed, unless the run is ending normally."""
         reason = event.get("why")
+        # ``_EARLY`` has the normal reasons for a trial to end before its plan does.
         if reason in ("plan", "end", *_EARLY):
             return []
         return [self._line(f"healing everything ({reason})", "warn")]

@@ -57,6 +57,7 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
     for metric in metrics:
         for group, values in zip(groups, parameter_rows, strict=True):
             estimate = estimates(group).get(metric)
+            # A censored trial has no finite value, for example because it never recovered.
             measured, censored = (estimate["trials"], estimate["censored"]) if estimate else (0, 0)
             unmeasured = group["held"] + group["violated"] - measured
             counts = measured, censored, unmeasured, group["inconclusive"]

@@ -307,6 +307,7 @@ def _draw_expectations(
         label, marker_s = str(row.get("verdict")), start
         if recovery is not None and row.get("phase") == "after":
             label, marker_s = f"recovered after {format_duration(recovery)}", start + recovery
+            # A marker is a bar that starts and ends at the same time.
             canvas.bar(marker_s, marker_s, y=canvas.y + 3, height=15, kind=tone)
         canvas.annotate(marker_s, canvas.y + 14, label, "small")
         canvas.y += LANE

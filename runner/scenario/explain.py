@@ -349,7 +349,7 @@ def _field_lines(fields: list[dict[str, Any]]) -> list[str]:
     width = max(len(field["name"]) for field in fields)
     lines = []
     for field in fields:
-        default = field["default_text"] and f"default {field['default_text']}"
+        default = f"default {field['default_text']}" if field["default_text"] else ""
         note = "required" if field["required"] else default
         summary = "; ".join(filter(None, [field["takes"], note])).replace("``", "")
         lines += [f"  {field['name']:<{width}}  {summary}", f"  {'':<{width}}  {field['about']}"]

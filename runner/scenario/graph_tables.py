@@ -100,10 +100,8 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
     titles = [
         "" if cell in endpoints or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header
     ]
-    source, target = (
-        next((index for index, title in enumerate(titles) if pattern.fullmatch(title)), None)
-        for pattern in (_SOURCE, _TARGET)
-    )
+    source = next((index for index, title in enumerate(titles) if _SOURCE.fullmatch(title)), None)
+    target = next((index for index, title in enumerate(titles) if _TARGET.fullmatch(title)), None)
     if source is not None and target is not None:
         # R writes a first column of row names without a title, which shifts the other columns by one.
         has_row_names = bool(body) and all(len(cells) == len(header) + 1 for cells in body)
@@ -139,7 +137,9 @@ def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
         return "the first line may count the vertices and edges; remove it or, if it is an edge"
     if rows and all(len(cells) > 2 for cells in rows):
         # Lines of the form "SOURCE RELATION TARGET", in which a few words recur in the middle column.
-        first, middle, last = ({cells[column] for cells in rows} for column in range(3))
+        first = {cells[0] for cells in rows}
+        middle = {cells[1] for cells in rows}
+        last = {cells[2] for cells in rows}
         middle_kinds = {_cell_kind(cell, names) for cell in middle}
         is_relation = middle.isdisjoint(first | last) and middle_kinds == {"text"}
         if is_relation and len(middle) < len(rows) and not first.isdisjoint(last):

@@ -194,6 +194,8 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
     """Assign hosts to ``count`` nodes round-robin. The result is empty if no host is known.
 
     ``words`` is the group's ``host`` field: the inventory hosts or groups to use. Default: all hosts.
+
+    Also report unknown or unusable hosts, and warn if a selected host gets no node.
     """
     if context.hosts is None:
         if words is not None:

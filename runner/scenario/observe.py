@@ -64,6 +64,8 @@ def read_observe(
     """Parse the queries at ``loc``. Return None after reporting a problem that makes them unusable.
 
     ``ports`` are the nodes' declared ports, used by queries that specify none.
+
+    The names of the graphs that the queries report are added to ``context.graphs``.
     """
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
@@ -194,7 +196,7 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         descriptors=fields.descriptors,
         messages=fields.messages,
         prometheus=fields.prometheus,
-        log=fields.log and fields.log.replace("$$", "$"),
+        log=None if fields.log is None else fields.log.replace("$$", "$"),
         facts=(observe_fields.facts_of(fields, raw) or _log_facts(fields.log)) | _peer_facts(fields),
         every=fields.every,
         timeout=fields.timeout,

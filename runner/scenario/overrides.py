@@ -113,7 +113,11 @@ def _include_named_network(assembly: Assembly) -> None:
 def _include_network_file(
     assembly: Assembly, path: Path, position: Position, shown_as: str | None = None
 ) -> None:
-    """Read a network file into the document's ``network``, which becomes None if the file is invalid."""
+    """Read a network file into the document's ``network``, which becomes None if the file is invalid.
+
+    ``position`` is where the file is named, and ``shown_as`` its name in a read error. The file's folder
+    becomes the base of the network's relative paths.
+    """
     name = str(path)
     raw = read_file(path, shown_as or name, assembly.document.problems, position)
     network = read(raw, name) if raw is not None else Document()

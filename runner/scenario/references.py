@@ -52,7 +52,7 @@ def _referenced_names(value: Any) -> Iterator[str]:
 def names_in_step(written: Mapping[str, Any]) -> frozenset[str]:
     """Return the names that a raw step references, or an empty set if it is invalid."""
     parsed = read_step(written, loc=(), name="", index=0, context=_fragment_context(), line=0)
-    return names_in(parsed and parsed.step)
+    return names_in(parsed.step if parsed else None)
 
 
 def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any]) -> frozenset[str]:
@@ -61,7 +61,7 @@ def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any])
     The set is empty if the expectation is invalid.
     """
     parsed = read_expectation(written, loc=(), context=_fragment_context(defined), line=0)
-    return names_in(parsed and parsed.validated)
+    return names_in(parsed.validated if parsed else None)
 
 
 def _fragment_context(defined: Mapping[str, Any] | None = None) -> Context:

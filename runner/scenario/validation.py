@@ -234,7 +234,7 @@ class Checker:
 
     def _read_limits(self, top: TopFields | None) -> Limits:
         """Return the scenario's limits, and record their durations so that the units are checked."""
-        limits = (top and top.limits) or Limits()
+        limits = top.limits if top and top.limits else Limits()
         for key in ("time", "blind"):
             value = getattr(limits, key)
             if isinstance(value, Duration):

@@ -118,7 +118,7 @@ def _read_one_workload(
         send: RequestTemplate | None = preset.send
     else:
         send = parse_request(fields.send, raw["send"], (*loc, "send"), context)
-        if send is not None and "$height" in str(send.ask):
+        if send is not None and "$height" in str(send.ask):  # ``ask`` is the request's query
             context.report.add(
                 (*loc, "send"), "'$height' reads a block, so it is allowed in 'find' but not in 'send'"
             )
@@ -152,7 +152,7 @@ def _read_one_workload(
         rate_hz=fields.rate or DEFAULT_RATE_HZ,
         timeout=fields.timeout,
         to=fields.to or Targets(),
-        at=(fields.find and fields.find.at) or Targets(),
+        at=fields.find.at if fields.find and fields.find.at else Targets(),
         within=fields.find.within if fields.find else Duration(30),
         preset=preset.name if preset else "",
         read=read,
@@ -199,13 +199,17 @@ def _override_requests(preset: WorkloadPreset, send: SendFields) -> WorkloadPres
 
     def with_overrides(request: RequestTemplate) -> RequestTemplate:
         # ``ask`` is the request's query, with its ports and credentials.
+        # Each request is overridden on its own, so it is also passed as the preset's only query.
         return replace(request, ask=apply_overrides(request.ask, (request.ask,), overrides))
 
     if register:
         register = replace(
-            register, read=with_overrides(register.read), cas=register.cas and with_overrides(register.cas)
+            register,
+            read=with_overrides(register.read),
+            cas=with_overrides(register.cas) if register.cas else None,
         )
-    find, read = (request and with_overrides(request) for request in (preset.find, preset.read))
+    find = with_overrides(preset.find) if preset.find else None
+    read = with_overrides(preset.read) if preset.read else None
     return replace(preset, send=with_overrides(preset.send), find=find, read=read, register=register)
 
 

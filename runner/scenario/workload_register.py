@@ -49,7 +49,8 @@ def parse_register(
     if fields.read and (
         read := _read_register_request("read", fields.read, raw, send, register_loc, context)
     ):
-        value, revision = (json_path(path or ".") for path in (fields.read.value, fields.read.revision))
+        value = json_path(fields.read.value or ".")
+        revision = json_path(fields.read.revision or ".")
         register = replace(
             register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
         )
@@ -109,7 +110,7 @@ def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Cont
 
     ``key`` is ``send``, ``read`` or ``cas``.
     """
-    if request.ask.command:
+    if request.ask.command:  # ``ask`` is the request's query
         text = "a register cannot use 'command', whose exit code is ambiguous: use 'http', 'rpc' or 'program'"
         context.report.add(loc, text, key=True)
         return

@@ -102,7 +102,11 @@ def fact_table(
 
 
 def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: str) -> dict[str, list[Any]]:
-    """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``."""
+    """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``.
+
+    ``states`` has the facts of each distinct node state. ``selected`` names the facts to keep (empty: all).
+    An unknown fact raises SelectionError, whose message has ``owner`` as its subject.
+    """
     names = sorted(
         fact
         for fact in set[str]().union(*states)
@@ -119,8 +123,8 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         columns[column] = values
         # Every value is a block, which is (height, hash), or missing.
         if any(values) and all(value is None or is_point(value) for value in values):
-            columns[column] = [value and value[0] for value in values]
+            columns[column] = [None if value is None else value[0] for value in values]
             if name not in derived:
                 hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
-                columns[hash_column] = [value and value[1] for value in values]
+                columns[hash_column] = [None if value is None else value[1] for value in values]
     return columns

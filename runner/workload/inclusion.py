@@ -37,13 +37,13 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     ``load.block_seen_ms``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the
     time that the read-back allows.
     """
-    seen_ms, absent_ms = (
-        by_stream.get(stream.number, array("I")) for by_stream in (load.block_seen_ms, load.block_absent_ms)
-    )
-    # Pad both arrays with zeros, which mean "never found", to one entry per request.
-    seen_ms, absent_ms = (
-        ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (seen_ms, absent_ms)
-    )
+
+    def padded(times_ms: array[int]) -> array[int]:
+        """Pad with zeros of 4 bytes each, which mean "never found", to one entry per request."""
+        return times_ms + array("I", bytes(4 * max(stream.sent - len(times_ms), 0)))
+
+    seen_ms = padded(load.block_seen_ms.get(stream.number, array("I")))
+    absent_ms = padded(load.block_absent_ms.get(stream.number, array("I")))
     read_back_completed = any(result is True for result in (load.read_back or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
     read_back_end = (

@@ -330,6 +330,9 @@ class _Register:
         The chain is the value ``root`` and its successors by compare-and-set. To keep the evidence small, the
         two are as close in the chain as possible. Returns that end, that start, and both operations with the
         writes between them.
+
+        ``late`` is the operation that starts after ``starts_after``, and ``early`` the one that ends before
+        ``ends_before``.
         """
         members, positions = self._chain_members(root)
         late = min(

@@ -104,11 +104,13 @@ def _acknowledged_since(absent: Bitset, stream: Stream, since: float, timeout: f
     No acknowledgement takes longer than ``timeout``.
     """
     # A write that was due after ``since`` qualifies for certain. One due up to ``timeout`` earlier may.
-    first_uncertain, first_due_after = (stream.from_(max(t, stream.first)) for t in (since - timeout, since))
+    # ``stream.from_`` gives the number of the first request that is due at a time or later.
+    first_uncertain = stream.from_(max(since - timeout, stream.first))
+    first_due_after = stream.from_(max(since, stream.first))
     borderline = absent & Bitset([(first_uncertain, first_due_after)])
-    acknowledged_late = Bitset((n, n) for n in borderline if stream.acknowledged_at(n) >= since)
+    acknowledged_since = Bitset((n, n) for n in borderline if stream.acknowledged_at(n) >= since)
     due_after = absent & Bitset([(first_due_after, max(first_due_after, stream.sent))])
-    return acknowledged_late | due_after
+    return acknowledged_since | due_after
 
 
 def union(of: Mapping[str, WritesByStream]) -> dict[int, Bitset]:

@@ -113,7 +113,10 @@ def _recovery_times(recovery: Mapping[str, Any]) -> Times:
 
 
 def _add_recovery(times: Times, seconds: float | None, within_s: float | None, label: str) -> None:
-    """Add a recovery time; a trial that did not recover is plotted at its deadline."""
+    """Add a recovery time; a trial that did not recover is plotted at its deadline.
+
+    ``seconds`` is None without a recovery, ``within_s`` is the deadline, and ``label`` names the trial.
+    """
     # Trials with the same rounded time and dot style share a dot.
     key = (round(within_s or 0.0, 1), "late") if seconds is None else (round(seconds, 1), "")
     times.setdefault(key, []).append(label)

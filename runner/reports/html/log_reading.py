@@ -64,6 +64,9 @@ class NodeLogs:
         """Yield (time, line) from at most ``limit`` bytes: the log's start and the parts around ``times``.
 
         Lines that the journal quotes are included even if their part of the log is not.
+
+        Also set ``partial`` if parts of the log are not read, and ``estimated`` if only its own timestamps
+        date it.
         """
         yielded, clock = set(), self._clock(node)
         if path := self._path(node):

@@ -155,7 +155,8 @@ class Recording:
             previous = self._graphs.get(kind)
             if edges is None or edges is previous:
                 continue
-            old, new = (set(filter(helpers.isdisjoint, pairs)) for pairs in (previous or (), edges))
+            old = {edge for edge in previous or () if helpers.isdisjoint(edge)}
+            new = {edge for edge in edges if helpers.isdisjoint(edge)}
             if old != new:
                 self.edges.setdefault(kind, []).append(
                     [bucket, self._edge_indexes(new - old), self._edge_indexes(old - new)]

@@ -146,6 +146,7 @@ def _expectation_row(
     label, marker_at = verdict, start
     if recovery is not None and expectation["phase"] == "after":
         label, marker_at = f"recovered after {format_duration(recovery)}", start + recovery
+        # A marker is a bar that starts and ends at the same time.
         bars.append(scale.bar(marker_at, marker_at, "mark", label))
     shown_at = marker_at if verdict == "held" else failure_time(expectation, max(start, end))
     return _row(

@@ -202,7 +202,11 @@ class Explainer:
         return [self.index.start + t for t in self.times]
 
     def _log_chart(self, pattern: str, negated: bool, violation: Violation, start: float) -> Chart:
-        """Chart each node's count of matching log lines. For a forbidden pattern, note the first matches."""
+        """Chart each node's count of matching log lines. For a forbidden pattern, note the first matches.
+
+        Lines count from ``start``, in seconds since the steady state. ``negated`` means that the pattern is
+        forbidden. The counts are added to ``self.tracks``, and the matches to ``violation``.
+        """
         since = self.index.start + start
         key = f"log:{start}:{pattern}"
         lines = {
@@ -221,7 +225,11 @@ class Explainer:
     def _workload_charts(
         self, predicate: WorkloadPredicate, violation: Violation, causes: Sequence[Cause]
     ) -> Iterator[Chart]:
-        """Yield a chart per workload, and add the affected nodes and first request to the violation."""
+        """Yield a chart per workload, and add the affected nodes and first request to the violation.
+
+        Also add each chart's data to ``self.tracks``, and move the violation's time (``at_s``) to that of a
+        register anomaly, or of the first lost or duplicated write.
+        """
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
         # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):

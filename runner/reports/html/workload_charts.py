@@ -44,7 +44,8 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     ]
     # Requests per second: each stream sends one request per interval (``every``).
     offered = max(len(load.streams), 1) / load.every
-    p50, p95 = ([tallied.quantile_ms(quantile) for tallied in counts] for quantile in (0.5, 0.95))
+    p50 = [tallied.quantile_ms(0.5) for tallied in counts]
+    p95 = [tallied.quantile_ms(0.95) for tallied in counts]
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
     low = min(latencies, default=1.0)
     high = max([*latencies, low * MIN_RANGE])
@@ -121,5 +122,6 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         ],
         "outages": outages,
         "whys": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
+        # The load generator's maximum lag behind its schedule.
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }
