@@ -153,7 +153,9 @@ def _with_outputs(
         f"{name}/" for name in own_outputs if all(name in trial_files for trial_files in outputs)
     )
     marked = dict(files)
-    for name, file in (pair for trial_files in outputs for pair in trial_files.items()):
+    all_outputs = [(name, file) for trial_files in outputs for name, file in trial_files.items()]
+    for name, file in all_outputs:
+        # A ``member`` is a file inside a referenced folder.
         if file.kind == "member" and name.startswith(state_folders):
             marked.pop(name, None)
         # ``rewritten``: this trial wrote the file too, although its content stayed the same.

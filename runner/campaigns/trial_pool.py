@@ -127,7 +127,10 @@ class TrialPool:
         return trials
 
     def cancel(self, why: str) -> None:
-        """Heal and end the running trials, and wait for them. Raises DirectoryError."""
+        """Heal and end the running trials, and wait for them. Raises DirectoryError.
+
+        ``why`` is kept as the reason that no further trial may start.
+        """
         if self.is_busy and not self.processes.stopped:
             self.processes.stop(why)
         while self.is_busy:
@@ -176,7 +179,10 @@ class TrialPool:
             )
 
     def _end_trial(self, ended: ProcessExit[GateTrial], *, cancelled: bool) -> None:
-        """Record how a trial ended, and handle a lease or fault that it left behind."""
+        """Record how a trial ended, and handle a lease or fault that it left behind.
+
+        ``cancelled`` is whether the pool had told its trials to stop. A fault left behind stops the pool.
+        """
         attempt, network = self.running.pop(ended.key)
         code = ended.code
         killed_by_signal = code < 0

@@ -31,7 +31,11 @@ _CONTAINER_OR_STEADY = re.compile(rb'"event": ?"(container|steady)')
 
 
 def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
-    """Read the result in a run folder; ``message`` is the reason to give if it has no verdict."""
+    """Read the result in a run folder; ``message`` is the reason to give if it has no verdict.
+
+    ``never`` names the predicates, such as ``no_crash``, that no trial may violate. Those that the run could
+    not confirm are listed in ``unchecked``.
+    """
     directory = RunDirectory(folder)
     reached_steady_state, end_reason, cause = _read_milestones(directory)
     try:

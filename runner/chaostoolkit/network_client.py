@@ -158,7 +158,10 @@ class LiveNetwork:
                 ControlClient(self.existing_run).ask("withdraw", within_s=TIMEOUT_S, **self._owner_fields)
 
     def finish(self, why: str) -> None:
-        """End the run if the experiment owns it; ``why`` is the reason for ending early."""
+        """End the run if the experiment owns it; ``why`` is the reason for ending early.
+
+        The run also receives the failures and the additional expectations of the experiment, for its verdict.
+        """
         if self.own_process is not None:
             not_injected = [
                 result["reason"]
@@ -268,6 +271,8 @@ class LiveNetwork:
         """Return the result if there is nothing to judge, or else None.
 
         This keeps an experiment that injected no fault from passing.
+
+        ``key`` identifies the probe, and ``step_names`` are the steps that its expectation refers to.
         """
         if self.action_failures:
             return {"verdict": "unknown", "reason": "; ".join(self.action_failures)}
@@ -334,6 +339,9 @@ class LiveNetwork:
 
         It is final once the rest of the window cannot change it, or the window has closed and its
         measurements have arrived or timed out.
+
+        ``is_final`` tells whether a closed window's verdict needs no further measurements. If ``expectation``
+        is None, only the faults are judged.
         """
         has_logged = False
         next_check_at = 0.0

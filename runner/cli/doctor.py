@@ -119,9 +119,10 @@ def _print(findings: Iterable[Capability], can_run: bool, driver: str, *, color:
     all_findings = list(findings)
     location = drivers.driver_keys(driver).where
     for needed, title in ((True, f"Required for trials {location}:"), (False, "Optional:")):
-        if any(finding.needed is needed for finding in all_findings):
+        section = [finding for finding in all_findings if finding.needed is needed]
+        if section:
             console.out(title)
-        for finding in (finding for finding in all_findings if finding.needed is needed):
+        for finding in section:
             mark = (
                 paint("ok     ", "green") if finding.ok else paint("missing", "red" if needed else "yellow")
             )

@@ -195,6 +195,7 @@ def run(
         flags = flags_of(options.engine, verbose=verbose)
         pod = cluster_trial.pod_options(pod_template, pod_timeout)
         with open_exports(export) as exports:
+            # This call exits with the trial's code, so the local runs below are not reached.
             cluster_trial.run(scenarios[0], replace(options, exports=exports), flags, image=image, pod=pod)
     if options.keep != "never" and len(files) * repeat > 1:
         console.fail("--keep and --keep-on-violation are for a single trial")

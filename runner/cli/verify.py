@@ -84,7 +84,7 @@ def verify(
             "uncovered": content.uncovered,
             "omitted": omitted,
             "notes": notes,
-            "signed": signer and asdict(signer),
+            "signed": asdict(signer) if signer else None,
             "judged": not no_judge,
             "evidence": stored_manifest.model_dump(by_alias=True),
         }

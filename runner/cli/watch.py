@@ -242,7 +242,11 @@ def _trial_reporter(
 def _print_header(
     earlier_trials: int, out: Path, hours: QuietHours, zone: str, quiet_hours: Sequence[str], days: str
 ) -> None:
-    """Print the output directory, the schedule and its time zone."""
+    """Print the output directory, the schedule and its time zone.
+
+    ``quiet_hours`` and ``days`` are the options as the user wrote them. ``hours`` is the parsed schedule, and
+    ``zone`` the name of its time zone.
+    """
     from runner.campaigns.watch.scheduler import wall_clock
 
     resumed = f"{earlier_trials} trials so far; " if earlier_trials else ""

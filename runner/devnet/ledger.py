@@ -92,7 +92,10 @@ class Ledger:
         return (block.height, -self.rank(block), block.hash)
 
     def add(self, block: Block) -> None:
-        """Validate and add a block, without checking the time. Raises ``Orphan`` or ``BlockRefused``."""
+        """Validate and add a block, without checking the time. Raises ``Orphan`` or ``BlockRefused``.
+
+        The block becomes the head if it wins the fork choice.
+        """
         parent = self.get(block.parent)
         if parent is None:
             if block.height <= self.finalized.height:

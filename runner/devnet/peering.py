@@ -178,7 +178,11 @@ class Peering:
     network = ""
 
     def on_hello(self, link: PeerLink, hello: Hello, now: Now) -> bool:
-        """Handle the peer's hello. Return False if the link was closed."""
+        """Handle the peer's hello. Return False if the link was closed.
+
+        An accepted hello names the link and records the peer's address. An inbound link gets a hello in
+        return.
+        """
         if hello.network != self.network or hello.name not in self.preferences:
             return self.refuse(link, hello.name, "it belongs to another network", now)
         if link.outbound and hello.name != link.name:
@@ -243,7 +247,10 @@ class Peering:
     def on_closed(
         self, link: PeerLink, now: Now, *, why: str = "the connection ended", quiet: bool = False
     ) -> None:
-        """Remove a link that either side closed, and schedule a redial."""
+        """Remove a link that either side closed, and schedule a redial.
+
+        If the link was up, log ``why`` and reset the backoff. ``quiet`` has no effect here.
+        """
         self.links.pop(link.id, None)
         if link.name is None:
             return

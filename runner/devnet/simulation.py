@@ -381,7 +381,11 @@ class Simulation:
         )
 
     def _complete_dial(self, machine: Machine, wire: Wire, incarnation: int) -> None:
-        """Let a dial reach its peer: connect both ends, or refuse it if the peer is down."""
+        """Let a dial reach its peer: connect both ends, or refuse it if the peer is down.
+
+        ``incarnation`` numbers the dialing node's process; the dial is dropped if that is not the current
+        one.
+        """
         # Side 0 of a wire is the dialing node, and side 1 its peer.
         link = wire.link[0]
         if link is None or machine.incarnation != incarnation or self._severed(wire):

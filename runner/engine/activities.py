@@ -161,8 +161,9 @@ class Activities:
             program for program in self._scenario.programs if program.kind in kinds and program.name == name
         ]
         # Among programs with the same name, prefer the one that runs exactly this activity.
-        for program in sorted(candidates, key=lambda program: program.runs != describe_activity(activity)):
-            return str(Problem(program.at.file, program.at.line, program.at.column, text))
+        if candidates:
+            position = min(candidates, key=lambda program: program.runs != describe_activity(activity)).at
+            return str(Problem(position.file, position.line, position.column, text))
         return str(Problem(self._scenario.file, 0, 0, text))
 
     def _wait(self, stopped: Callable[[], bool]) -> None:
@@ -280,7 +281,10 @@ class Activities:
     # -- the end
 
     def roll_back(self) -> list[str]:
-        """Cancel running activities, run the rollbacks in order, and return their failure messages."""
+        """Cancel running activities, run the rollbacks in order, and return their failure messages.
+
+        Unfinished ``request`` steps are undone first, and the worker process is stopped at the end.
+        """
         self._ended = True
         failures = self._undo_requests()
         # Rollbacks run only if the activities passed validation before the run.

@@ -103,6 +103,8 @@ class ActivityProcess:
         """Send the request ``do`` without blocking, restarting the worker if it has exited.
 
         The callback ``then`` gets the reply, or ``status: failed`` and a reason.
+
+        ``limit_s`` is the time allowed for the reply; ``GRACE_S`` after that, the worker counts as overdue.
         """
         if self._process is None and not self._unavailable_reason:
             if self._start_count < MAX_STARTS:

@@ -185,10 +185,11 @@ class AgentEvents:
                 )
         # A ``place`` event reports where a node runs; the node is alive if the event lists PIDs.
         if name in ("started", "exited", "place"):
-            self._set_alive(event, bool(event["pids"]) if name == "place" else name == "started")
+            is_alive = bool(event["pids"]) if name == "place" else name == "started"
+            self._set_alive(event, is_alive)
         elif name == "down":
             self._restart_due_since.pop(event["node"], None)  # another fault keeps the node down
-        elif name == "replace":
+        elif name == "replace":  # the node is due to be restarted
             self._on_restart_pending(event)
         elif name == "wiped":
             self._live.readiness.wiped(event["node"])

@@ -82,7 +82,10 @@ class EarlyEnd:
 
 
 def _is_certain(verdict: Verdict, timeline_s: float, since_faults_s: float) -> bool:
-    """Return whether waiting cannot change the verdict, ``since_faults_s`` after the last fault's end."""
+    """Return whether waiting cannot change the verdict, ``since_faults_s`` after the last fault's end.
+
+    ``timeline_s`` is the current time on the timeline.
+    """
     recovery_expectations = (
         expectation for expectation in verdict.expectations if expectation.phase == "after"
     )

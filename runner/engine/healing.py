@@ -71,9 +71,10 @@ def _heal_and_watch(live: HealContext) -> list[str]:
     while not live.scheduler.has_begun(heal_key):  # until the agents report the heal as applied
         if not _can_continue(live):
             return []
-        is_late = live.clock.now() > deadline
+        # Check the deadline first, so that every report that arrived before it is processed below.
+        was_past_deadline = live.clock.now() > deadline
         live.process_events()  # the report may be waiting behind a backlog
-        if is_late and not live.scheduler.has_begun(heal_key):
+        if was_past_deadline and not live.scheduler.has_begun(heal_key):
             return [f"the agent did not report a healthy network within {HEAL_WITHIN_S:g} s"]
         live.lease.renew_if_due()
     healed_at = live.clock.now()

@@ -120,7 +120,7 @@ class InputHashes:
         self._digests: dict[tuple[str, _Stamp], str] = {}
         self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
         self._initial = dict(self.files)
-        self._initial_stamps = dict(self._digests.keys())
+        self._initial_stamps = dict(self._digests.keys())  # path → stamp
         names = shell_variables(scenario)
         self.variables = _variable_digests(names) if names else None
 
@@ -149,7 +149,7 @@ class InputHashes:
                 is_unchanged = self._initial.get(path) == file == current_files.get(path)
                 self.files[path] = replace(file, written=written, rewritten=written and is_unchanged)
         with suppress(DirectoryError):  # the run reports a lost directory when it writes its verdict
-            self.record_start(directory)
+            self.record_start(directory)  # writes the whole file again, now with these marks
 
     def _read(self) -> dict[str, InputFile]:
         """Hash the scenario's input files, reusing the hashes of files that were not written since."""

@@ -309,7 +309,11 @@ class LiveRun:
     # -- the timeline
 
     def follow_timeline(self, timeout_s: float | None) -> None:
-        """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
+        """Wait for the steady state, run the plan until its last window closes, and record why it ended.
+
+        ``timeout_s`` overrides the scenario's time limit. A signal, an error or a long gap in the samples
+        ends the run earlier. The final audit of the nodes' blocks also runs here.
+        """
         time_limit_s = self._timeout_s = timeout_s or self._limit("time") or inf
         max_sample_gap_s = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
         # The gap before the first sample counts from now.
@@ -480,6 +484,9 @@ class LiveRun:
         """Process ``at_least`` events, and further ones for one time slice, because a backlog may never end.
 
         The lease is renewed between events, so a backlog cannot make it expire.
+
+        Wait up to ``wait_s`` for the first event. Afterwards, poll the log sizes and the deferred control
+        replies.
         """
         slice_end = self.clock.now() + wait_s + SLICE_S
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
@@ -571,11 +578,11 @@ class LiveRun:
         return self._end_reason[1]
 
     def heal(self) -> list[str]:
-        """Heal the network; describe anything left unhealed."""
+        """Heal the network and journal the last logs and container events; describe anything unhealed."""
         try:
             end_reason, _ = self._end_reason
             emit(self.write, HealEvent, why=end_reason)
-            unhealed = heal(self) if self.is_up else []
+            unhealed = heal(self) if self.is_up else []  # the function from ``healing``, not this method
         finally:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)

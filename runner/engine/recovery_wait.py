@@ -43,7 +43,10 @@ class RecoveryWait:
         ]
 
     def check(self, now: float) -> tuple[bool, str]:
-        """Return whether the network has recovered and, if a recovery deadline was missed, the reason."""
+        """Return whether the network has recovered and, if a recovery deadline was missed, the reason.
+
+        ``now`` is in timeline seconds. While the wait lasts, ``unmet`` is updated with the reason for it.
+        """
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
         # ``unmet`` explains the first condition that has not begun to hold.
         self.unmet = next((recovery.last.reason for recovery in waiting if recovery.hold.start is None), "")

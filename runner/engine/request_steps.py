@@ -86,7 +86,11 @@ class RequestSteps:
         self._requests.close()
 
     def _send(self, occurrence: str, request: Request, nodes: tuple[str, ...], callback: Callback) -> None:
-        """Send a request. A membership change is journaled first, because its response may never come."""
+        """Send a request. A membership change is journaled first, because its response may never come.
+
+        It is journaled again once it has succeeded. ``left``, the nodes that were asked to leave, is updated
+        too.
+        """
         stake, change_number = request.new_stake, next(self._change_numbers)
 
         def journal_membership(*, done: bool) -> None:

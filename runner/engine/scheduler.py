@@ -197,7 +197,11 @@ class Scheduler:
             self.resend_state(lambda done: None)
 
     def on_applied(self, event: Mapping[str, Any]) -> None:
-        """Journal the model that is active after a change that the agents report as applied."""
+        """Journal the model that is active after a change that the agents report as applied.
+
+        Also update ``model``, and call the ``on_begun`` listeners and the callbacks of ``resend_state``. A
+        repeated report is not journaled again.
+        """
         for callback in self._resend_callbacks.pop(event["key"], ()):
             callback(self._clock.from_monotonic(event["done"]))
         change = self._sent.get(event["key"])

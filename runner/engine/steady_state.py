@@ -54,7 +54,10 @@ class SteadyStateWait:
         self._has_announced = False
 
     def check(self) -> None:
-        """Begin the timeline if the steady state is reached, and end a run that cannot reach it."""
+        """Begin the timeline if the steady state is reached, and end a run that cannot reach it.
+
+        Also start the workloads, and announce what is still awaited.
+        """
         live = self._live
         now = live.clock.now()
         fail_on_exited_nodes(live)
@@ -117,7 +120,8 @@ def fail_on_exited_nodes(live: SteadyStateContext) -> None:
     if exited:
         # Confirm with the agent that the node has no process left.
         members = live.driver.link.request("members", nodes=exited)
-        for node in (name for name in exited if not members.get(name, True)):
+        without_processes = [name for name in exited if name in members and not members[name]]
+        for node in without_processes:
             log = live.driver.log_of(node)
             log_hint = "" if log is None else f"; see {log}"
             live.end("error", f"{node} ended by itself before the steady state{log_hint}", "node_exited")

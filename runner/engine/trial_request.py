@@ -53,5 +53,8 @@ def flags_of(options: RunOptions, *, verbose: bool = False) -> list[str]:
     }
     flags = [flag for flag, is_set in switches.items() if is_set]
     for flag, seconds in (("--timeout", options.timeout_s), ("--lease", options.lease_s)):
-        flags += [] if seconds is None else [flag, f"{seconds:.3f}s"]
-    return flags + ([] if options.seed is None else ["--seed", str(options.seed)])
+        if seconds is not None:
+            flags += [flag, f"{seconds:.3f}s"]
+    if options.seed is not None:
+        flags += ["--seed", str(options.seed)]
+    return flags

@@ -48,7 +48,8 @@ def unverifiable(
     elif routes.routed or routes.unreachable:
         # Some UDP probes are blocked even without a fault, so a partition may be invisible.
         for effect in effects:
-            for problem in _partition_problems(plan, effect, routes):
+            problem = next(_partition_problems(plan, effect, routes), None)
+            if problem is not None:
                 return Unverifiable(f"{prefix}: {problem}", fixable=True)
     return None
 

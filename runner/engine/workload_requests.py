@@ -179,7 +179,7 @@ class WorkloadRequests:
             fields["register"] = {
                 "keys": register.keys,
                 "read": {**self.build(register.read, node), **paths, "coded": register.read.coded},
-                "cas": register.cas and self.build(register.cas, node),
+                "cas": self.build(register.cas, node) if register.cas else None,
             }
         return fields
 
@@ -214,7 +214,7 @@ class WorkloadRequests:
         self, request: RequestTemplate, node: NodeInfo, substitute_variables: Substitute
     ) -> dict[str, Any]:
         """Return the fields that say how to send a request: a command line, or an HTTP or RPC call."""
-        query = request.ask
+        query = request.ask  # the endpoint or command, in the form of an observer's query
 
         def substitute(text: str) -> str:
             """Substitute the node's variables, keeping ``$$`` from starting a placeholder."""

@@ -135,6 +135,8 @@ class WorkloadController:
         """Describe what the steady state still needs from the workloads; empty if nothing.
 
         ``hold_s`` is the default hold of ``before`` expectations, which must be measured under load.
+
+        When the clients of a workload become ready, that time is recorded and journaled.
         """
         units, reasons = self._live.driver.network.units, []
         windows = (within_and_hold(expectation, units, hold_s) for expectation in self._before_expectations)
@@ -327,6 +329,7 @@ class WorkloadController:
         # Read back only after a complete run, or if a step timed out after all faults had healed.
         if self._live.ended_by not in COMPLETE and not self._live.stalled:
             return
+        # Treat every node with headers as if it had refused them, so that changed credentials are refreshed.
         self._refused = {
             node for running in self._running() for node, headers in running.headers.items() if any(headers)
         }
@@ -378,6 +381,8 @@ class WorkloadController:
 
         Events are processed meanwhile, including all that precede the reply. Raises _Interrupted and
         LinkError.
+
+        ``within_s`` is the time that the request may need; the timeout is ``DRAIN_S`` longer.
         """
         within_s += DRAIN_S
         meanwhile = self._poll

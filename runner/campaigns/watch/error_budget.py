@@ -45,6 +45,8 @@ def unhealthy_seconds(past: Sequence[HistoryEntry], since: datetime) -> float:
     """Return the total unhealthy time in seconds, from each failed health check to the next check.
 
     If a long gap follows (quiet hours, a shutdown), only the check's own duration counts.
+
+    ``past`` lists the trials in order, and time before ``since`` is not counted.
     """
     total = 0.0
     for index, entry in enumerate(past):

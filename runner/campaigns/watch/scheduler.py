@@ -137,17 +137,20 @@ class WatchScheduler:
         """Read a trial's result, also if its process died before it named its folder."""
         result = result_of(trial, ended, self._history.trials)
         # If the process named no folder, use the latest one that has appeared since it started.
-        if not result.run and (
-            new_folders := [path for path in self._history.unlisted() if path not in earlier_folders]
-        ):
-            self._refuse_full_disk()
+        unlisted_folders = [] if result.run else self._history.unlisted()
+        new_folders = [path for path in unlisted_folders if path not in earlier_folders]
+        if new_folders:
+            self._refuse_full_disk()  # a full disk may be why the process died
             result = read_result(trial, new_folders[-1], message=ended.error_message)
             if ended.code >= 0:  # a negative code is a signal
                 result = replace(result, exit_code=ended.code)
         return replace(result, outcome="violated") if ended.is_violated else result
 
     def _changes(self, result: Result) -> tuple[str, ...]:
-        """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial."""
+        """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial.
+
+        The trial's inputs are remembered for the next comparison.
+        """
         if not result.counts:  # inconclusive
             return ()
         series, current = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
@@ -170,7 +173,11 @@ class WatchScheduler:
             processes.wait(min(remaining_s, SIGNAL_POLL_S))
 
     def _run_trial(self, trial: GateTrial, window: TrialWindow, pool: TrialPool) -> None:
-        """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
+        """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError.
+
+        Add the result to the history, unless a signal cancelled the trial. A fault left behind ends the
+        watch.
+        """
         self._refuse_full_disk()
         began = self._now()
         series = self._series[trial.series]

@@ -94,8 +94,13 @@ class ActivityServer:
                     os.kill(fork_server.pid, signal.SIGKILL)
         deadline = time.monotonic() + 2 * GONE_WITHIN_S
         rollback_pids = frozenset(self._rollback_pids)
-        # Give the guards time to clean up. ``reap()[1]`` is whether any child process remains.
-        while reap()[1] and descendants(os.getpid(), rollback_pids) and time.monotonic() < deadline:
+        # Give the guards time to clean up.
+        while True:
+            _, has_children = reap()
+            if not has_children or not descendants(os.getpid(), rollback_pids):
+                break
+            if time.monotonic() >= deadline:
+                break
             time.sleep(0.005)
         kill_and_reap(GONE_WITHIN_S, rollback_pids)
 

@@ -154,7 +154,10 @@ class _Export:
         return {"name": "seatrial", "provider": provider}
 
     def probes(self) -> Iterator[dict[str, Any]]:
-        """Yield one probe per expectation."""
+        """Yield one probe per expectation.
+
+        An expectation about a third-party activity is recorded as an omission instead.
+        """
         raw = self.resolved.get("expect", ())
         for expectation, fields in zip(self.scenario.expect, raw, strict=True):
             if expectation.of in self.third_party_steps:

@@ -274,8 +274,10 @@ def _convert_rollback(state: _Import, raw: Any, number: int) -> dict[str, Any] |
         state.omit(f"'background' of {label}", "rollbacks are run one after another")
         raw = {k: v for k, v in raw.items() if k != "background"}
     fields = third_party.supported_fields(raw, Activity, label, state.left_out)
+    if fields is None:
+        return None
     # "type: action" is the default, so it is left out.
-    return fields and {k: v for k, v in fields.items() if (k, v) != ("type", "action")}
+    return {k: v for k, v in fields.items() if (k, v) != ("type", "action")}
 
 
 def _omit_remaining_keys(state: _Import) -> None:

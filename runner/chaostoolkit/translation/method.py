@@ -80,7 +80,11 @@ class Method:
     def _seatrial_action(
         self, func: str, raw: Mapping[str, Any], label: str, before_s: float, after_s: float
     ) -> None:
-        """Convert a Seatrial action. It returns once active, so its start anchors the next step."""
+        """Convert a Seatrial action. It returns once active, so its start anchors the next step.
+
+        ``before_s`` and ``after_s`` are the action's pauses. A fault is appended to ``steps``, a ``wait``
+        delays the next step, and anything else is recorded in ``left_out`` under ``label``.
+        """
         kind = func.removeprefix("actions.")
         try:
             arguments = self.arguments.read(raw["provider"])

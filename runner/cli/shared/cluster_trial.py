@@ -45,7 +45,11 @@ def run(
 
 
 def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: TrialOptions) -> None:
-    """Show a trial's progress and download its result. Ctrl-C detaches without stopping it."""
+    """Show a trial's progress and download its result. Ctrl-C detaches without stopping it.
+
+    Then exit with the trial's code. ``context`` is the kubeconfig context, for the hint on reattaching. If
+    ``scenario`` is None, it is downloaded from the Job.
+    """
     from runner.cli.shared.progress_display import show_progress
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.job import JobEnded

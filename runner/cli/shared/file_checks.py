@@ -26,7 +26,10 @@ def check_files(
     *,
     json: bool = False,
 ) -> int:
-    """Print the errors and warnings of scenario and gate files, and return the exit code."""
+    """Print the errors and warnings of scenario and gate files, and return the exit code.
+
+    ``network``, ``param`` and ``sets`` are the values of ``--network``, ``--param`` and ``--set``.
+    """
     gates = [file for file in files if inputs.is_gate(file)]
     scenario_files = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)

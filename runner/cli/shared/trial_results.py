@@ -61,7 +61,10 @@ class TrialOptions:
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
-    """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
+    """Report the trials and exit with their combined code, which is never 0 if ``interrupted``.
+
+    Also write the JUnit report and the manifests, if ``options`` request them.
+    """
     if options.junit is not None:
         _write_junit(options.junit, done, options.out)
     if options.evidence:  # set by ``--evidence`` or ``--sign``

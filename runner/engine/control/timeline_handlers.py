@@ -126,7 +126,7 @@ class TimelineRequests:
                 f"and the timeline is at {now:.1f}s"
             )
         live.switch_plan(extended_plan)
-        session_steps |= new_step_names
+        session_steps |= new_step_names  # in place, so that the session records its new steps
         live.scheduler.send_ahead()
         reply(_injection_reply(extended_plan, steps[0]["name"]))
 

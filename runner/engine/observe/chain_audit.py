@@ -127,6 +127,7 @@ class _NodeAudit:
         query = QueryState(self._query, max_missed_samples=1)
         # Parse the response as a polled one, by wrapping it in a minimal sample.
         failure = f"status {status}" if status else response.get("why", "")
+        # In a sample, an outcome is True for a success, and otherwise the text of the failure.
         outcome = True if 200 <= status < 300 else failure
         sample = {
             "answers": {key: outcome},
@@ -143,6 +144,7 @@ class _NodeAudit:
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"
+        # This response may complete the proof that an earlier height is an empty slot.
         if (empty_height := self._slots.add_result(height, result)) is not None:
             self._hashes[empty_height] = EMPTY
 

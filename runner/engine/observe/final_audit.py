@@ -37,8 +37,8 @@ def run_audit(live: AuditContext) -> None:
     link, started_at, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
 
     def must_stop(timeout_s: float) -> bool:
-        is_late = live.clock.now() - started_at > BUDGET * timeout_s
-        return is_late or live.stop.is_requested or live.agent_lost
+        is_over_budget = live.clock.now() - started_at > BUDGET * timeout_s
+        return is_over_budget or live.stop.is_requested or live.agent_lost
 
     def fetch(requests: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
         if must_stop(timeout_s):

@@ -109,6 +109,7 @@ class HeightSchedule:
         """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
+            # The two lookups are the same if the node's only queries by height are for re-reads.
             chain.lookup is chain.reread_lookup and not chain.awaits_reread(t + REPEAT_S)
             for chain in chains.values()
         ):

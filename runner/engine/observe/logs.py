@@ -135,8 +135,9 @@ class LogFollower:
         if kind == "log_read":
             self._on_read_progress(event, t, host)
         elif kind == "lost":
-            for node in (name for name, (reporter, _) in self._reports.items() if reporter == host):
-                self._journal_gap(node, t)
+            for node, (reporting_host, _) in self._reports.items():
+                if reporting_host == host:
+                    self._journal_gap(node, t)
         else:
             keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
             fields = {key: event[key] for key in (*keys, "stamps_s", "resolution_s") if key in event}
@@ -145,7 +146,10 @@ class LogFollower:
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
 
     def _on_read_progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
-        """Journal how far a host has read its nodes' logs, and a gap if a node's former host fell silent."""
+        """Journal how far a host has read its nodes' logs, and a gap if a node's former host fell silent.
+
+        The event's ``behind`` gives the seconds by which the reading of each log lags behind ``t``.
+        """
         # A local node has no log file until it is started.
         not_started = () if self._attached else event["absent"]
         nodes = {**dict.fromkeys(not_started, 0), **event["nodes"]}

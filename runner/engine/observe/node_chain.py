@@ -127,7 +127,8 @@ class NodeChain:
                 continue
             points = query.points(self.fact)
             confirmed.update(self.anchors.check(points, query.sent))
-            confirmed.update(self._tracer.check(points, query.sent) if self._tracer else ())
+            if self._tracer:
+                confirmed.update(self._tracer.check(points, query.sent))
         return sorted(confirmed)
 
     def reread_height(self, t: float) -> int | None:

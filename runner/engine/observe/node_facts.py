@@ -83,7 +83,10 @@ class QueryState:
     """The last parsed response."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
-        """Update this query's state from the sample at ``t``, and return whether anything changed."""
+        """Update this query's state from the sample at ``t``, and return whether anything changed.
+
+        ``wall_of`` converts a timestamp to the true wall-clock time on a node's host.
+        """
         key = self.definition.key
         if (
             self.definition.on_demand
@@ -170,7 +173,11 @@ class QueryState:
         return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
-        """Extract the facts and blocks from a response body, and set the query's status."""
+        """Extract the facts and blocks from a response body, and set the query's status.
+
+        ``outcome`` is True for a success, or the text of an error status whose body may still be readable.
+        ``wall_of`` converts a timestamp to the true wall-clock time on a node's host.
+        """
         key = self.definition.key
         old_points = self._read.reading.points if self._read else None
         try:

@@ -132,13 +132,20 @@ class NodeRecord:
         return restarted_at
 
     def _expire_logs(self, alive: bool | None, started_at: float | None) -> None:
-        """Drop the facts that an earlier process logged, or all logged facts if the node is down."""
+        """Drop the facts that an earlier process logged, or all logged facts if the node is down.
+
+        ``started_at`` is the start time of the node's process, if the sample reports one.
+        """
         for query in self.queries:
             if query.definition.spec.log is not None and (not alive or started_at):
                 query.forget(before=started_at or math.inf)
 
     def _changed_facts(self, facts: dict[str, Any], is_key_frame: bool) -> dict[str, Any]:
-        """Return the facts that changed; None for one that is no longer reported."""
+        """Return the facts that changed; None for one that is no longer reported.
+
+        A key frame, and the first report after a restart, include unchanged facts too. The facts are stored
+        for the next comparison, and block hashes that a new tip invalidates are forgotten.
+        """
         previous, self.facts = self.facts, facts
         report_all = is_key_frame or self._repeat_facts
         self._repeat_facts = False

@@ -146,13 +146,18 @@ class Observation:
         self._schedule = HeightSchedule(self._sampler.records)
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
-        """Return the monitor process's query definitions, with current credentials where available."""
+        """Return the monitor process's query definitions, with current credentials where available.
+
+        A query whose credentials cannot be read is defined without them, and the reason is kept in
+        ``_credential_errors``. Raises NetworkError for an unknown variable.
+        """
         entries = []
         self._credential_errors = {}
         substitutions = node_substitutions(driver)
         for node in driver.nodes:
             substitute = substitutions[node.name]
-            for query in (query for query in self._queries[node.name] if query.is_polled):
+            polled_queries = [query for query in self._queries[node.name] if query.is_polled]
+            for query in polled_queries:
                 try:
                     entry = queries.fetch_entry(
                         query, self._sampling_interval_s, self._folder, node.address, substitute

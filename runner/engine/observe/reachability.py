@@ -175,8 +175,10 @@ class ReachabilityMonitor:
 
         If a link is lossy at any time in the plan, only a long run of lost heartbeats is reported. A shorter
         cut of that link would otherwise look as if packets had passed.
+
+        With ``resend``, the list is sent even if it has not changed.
         """
-        if self._tolerances is None:
+        if self._tolerances is None:  # ``watch`` has not configured any heartbeats yet
             return
         model = self._model
         cut: list[Pair | Probe] = [pair for pair in self._watched if model.is_cut(*pair)]

@@ -123,7 +123,8 @@ class Sampler:
         Hash chaining rules that out, so such hashes do not commit to their ancestors (state roots, for
         example).
         """
-        for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
+        nodes_with_new_blocks = [name for name, entry in sample["nodes"].items() if "points" in entry]
+        for name in nodes_with_new_blocks:
             for query in self.records[name].queries:
                 for fact, points in query.new_points.items():
                     # Without a requested height, the response lists the recent blocks.
@@ -200,7 +201,11 @@ class Sampler:
                 self._graph = graph
 
     def _connection_graphs(self, tcp_edges: Sequence[Sequence[Any]]) -> dict[str, Edges]:
-        """Return the graph of all connections (``sockets``), and of those that pass packets (``overlay``)."""
+        """Return the graph of all connections (``sockets``), and of those that pass packets (``overlay``).
+
+        Each TCP edge begins with its two nodes and the milliseconds since its last ACK. UDP edges are added
+        to both graphs unfiltered, because they exist only between nodes that reach each other.
+        """
         passes = _reachability_test(self._reach)
         graph = {
             "overlay": [[a, b] for a, b, ack_ms, _ in tcp_edges if passes(a, b, ack_ms)],

@@ -144,6 +144,7 @@ class UdpEdges:
                 self.edges.add((a, b))
             elif self._helpers.isdisjoint((a, b)):
                 silent.append((a, b))
-        return [
-            f"{a} and {b} stopped exchanging UDP packets, but may only be idle" for a, b in sorted(silent)[:1]
-        ]
+        if not silent:
+            return []
+        a, b = min(silent)
+        return [f"{a} and {b} stopped exchanging UDP packets, but may only be idle"]

@@ -56,7 +56,9 @@ class UnchainedHashes:
         block_list = _BlockList(highest_height, {point[0]: canonical(str(point[1])) for point in points})
         span = highest_height - lowest_height + 1
         for height, digest in block_list.hashes.items():
-            at_height = self._heights.get(height) or self._heights.setdefault(height, _Height())
+            if height not in self._heights:
+                self._heights[height] = _Height()
+            at_height = self._heights[height]
             # For each hash at this height, keep the list that reaches highest.
             if at_height.lists.get(digest, block_list).top <= block_list.top:
                 at_height.lists[digest] = block_list

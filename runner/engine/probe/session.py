@@ -56,7 +56,11 @@ def probe(
     allow_exec: bool = False,
     progress: Callable[[str], None],
 ) -> ProbeResult:
-    """Try a scenario's observers and workloads. User and network errors are returned, not raised."""
+    """Try a scenario's observers and workloads. User and network errors are returned, not raised.
+
+    ``nodes`` names the nodes to probe. ``wait_s`` limits how long failing observers and read-backs are
+    retried, and ``progress`` receives status lines.
+    """
     scenario = _without_faults(scenario)
     groups = scenario.network.groups
     all_nodes = [name for group in groups for name in group.members]
@@ -65,7 +69,8 @@ def probe(
         for name in nodes
         if name not in all_nodes
     ]
-    problems += [] if allow_exec else map(str, exec_problems(scenario))
+    if not allow_exec:
+        problems += map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
     started_groups = (group for group in groups if not group.waits)
     # By default, probe the first nodes of each group that starts with the network.
@@ -86,7 +91,11 @@ def probe(
 def _probe_live(
     plan: Plan, nodes: Sequence[str], wait_s: float | None, progress: Callable[[str], None]
 ) -> ProbeResult:
-    """Bring the network up in a temporary directory, probe the nodes, and tear it down."""
+    """Bring the network up in a temporary directory, probe the nodes, and tear it down.
+
+    The directory is kept, for its logs, after a network error or an incomplete teardown. ``wait_s`` limits
+    the retries of observers and read-backs.
+    """
     scenario, result = plan.scenario, ProbeResult()
     parent = Path(tempfile.mkdtemp(prefix="seatrial-probe-"))
     directory = RunDirectory.named(parent, folder_name(scenario.name))

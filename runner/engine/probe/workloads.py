@@ -44,6 +44,11 @@ _TEMPLATED = ("path", "headers", "body", "command")
 Request = Mapping[str, Any]
 
 
+def _narrowed(targets: Sequence[str], probed: Sequence[str]) -> Sequence[str]:
+    """Return the targets that are among the probed nodes, or else only the first target."""
+    return [node for node in targets if node in probed] or targets[:1]
+
+
 class WorkloadProbe:
     """One attempt at a workload. ``wait_s`` limits the read-back; the default is ``find.within``."""
 
@@ -66,10 +71,9 @@ class WorkloadProbe:
         """Yield the result of each step. The workload's targets are narrowed to ``nodes`` where possible."""
         load, select = self._load, self._client.live.loads.select_nodes
         # ``to`` selects the nodes for writes, ``at`` those for ``find``, ``read_at`` those for ``read``.
-        senders, finders, readers = (
-            [node for node in selected if node in nodes] or selected[:1]
-            for selected in map(select, (load.to, load.at, load.read_at or load.at))
-        )
+        senders = _narrowed(select(load.to), nodes)
+        finders = _narrowed(select(load.at), nodes)
+        readers = _narrowed(select(load.read_at or load.at), nodes)
         if load.register:
             yield from self._probe_register(senders[0])
             return
