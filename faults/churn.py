@@ -135,7 +135,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         clients = {names[0]: names for names in pool.participants.split(selected)}
         members = list(clients)
         left_nodes = pool.left or frozenset()
-        waiting = [n for n in members if n in pool.absent - left_nodes]
+        waiting = [n for n in members if n in pool.absent and n not in left_nodes]
         present = [n for n in members if n not in pool.absent]
         # Percentages refer to the nodes that are not waiting, or to all nodes if all are waiting.
         size = (len(members) - len(waiting)) or len(members)
@@ -316,8 +316,10 @@ class _ScheduleBuilder:
             can_join = joins > 0 and bool(self.departed or self.waiting)
             can_leave = leaves > 0 and bool(self.present)
             if can_leave and can_join:  # choose at random, in proportion to the remaining events
-                can_leave = leaver is not None and rng.randrange(leaves + joins) < leaves
-            if can_leave:
+                is_leave = leaver is not None and rng.randrange(leaves + joins) < leaves
+            else:
+                is_leave = can_leave
+            if is_leave:
                 leaves -= 1
                 self._leave(at, leaver or rng.choice(self.present))
             elif can_join:

@@ -45,7 +45,8 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     # Nodes that have not started or have left are selected only by name.
     nodes = [n for n in nodes if n.name in named_explicitly or n.name not in pool.absent]
     if not nodes:
-        all_left = bool(pool.left) and pool.absent <= (pool.left or frozenset())
+        departed = pool.left or frozenset()
+        all_left = bool(departed) and pool.absent <= departed
         reason = "have left the network permanently" if all_left else "are still waiting to be started"
         raise ChoiceError(f"{describe(wanted)}: all matching nodes {reason}")
     # Busy nodes are the targets of an overlapping step of the same kind.

@@ -91,7 +91,8 @@ class Twins(Fault, kind="twins", timed=True):
         """
         twins = [name for name in chosen.targets if name not in self.of]
         cuts = [(unit, 0.0, math.inf) for unit in self.units(chosen) if unit not in twins]
-        return [*cuts, *((name, START_DELAY_S, START_DELAY_S) for name in twins)]
+        twin_starts = [(name, START_DELAY_S, START_DELAY_S) for name in twins]
+        return [*cuts, *twin_starts]
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut the active nodes from the other side, in both directions."""

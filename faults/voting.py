@@ -139,8 +139,10 @@ class Voting:
             for to_layer, to_block in receiver
             if (from_block, to_block) not in self._cut
         ]
-        if not open_links or len(sender) == len(receiver) == 1:
-            return bool(open_links)
+        if not open_links:
+            return False
+        if len(sender) == len(receiver) == 1:  # there is only one link, and it is open
+            return True
         shared_layers = {from_layer for from_layer, _ in sender} & {to_layer for to_layer, _ in receiver}
         open_layers = {from_layer for from_layer, to_layer in open_links if from_layer == to_layer}
         if not shared_layers:

@@ -230,7 +230,7 @@ class Timeline:
             if node_status["is"] not in (DOWN, PAUSED):
                 raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
         # Before a node's disk is wiped or damaged, note which files it writes outside its data folder.
-        wiped = {
+        disk_fault_targets = {
             name for name, node_status in status.items() if node_status.get("wipe") or node_status.get("disk")
         }
         self._check_versions(state.get("versions") or {})
@@ -242,8 +242,9 @@ class Timeline:
             if event["do"] not in ("restart", "start"):
                 raise ValueError(f"unknown event {event['do']!r}")
             signal_number(event.get("signal", "kill"))
-            wiped |= set(event["nodes"] if event.get("wipe") else ())
-        self._nodes.disks.record_outside_writes(self._nodes[name] for name in wiped)
+            if event.get("wipe"):
+                disk_fault_targets.update(event["nodes"])
+        self._nodes.disks.record_outside_writes(self._nodes[name] for name in disk_fault_targets)
         prepared = {_CUTS: self._prepare_cuts(cuts) if self._cuts else None}
         unknown = (
             set(state)
@@ -420,7 +421,7 @@ class Timeline:
     # --- periodic checks
 
     def _tick(self) -> None:
-        """Periodically enforce the lease, and check that the active faults are still in effect."""
+        """Enforce the lease, check that the active faults are still in effect, and remove idle tables."""
         instant = now()
         self._loop.after_about(_TICK_S, self._tick)
         self._enforce_lease()

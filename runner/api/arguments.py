@@ -75,8 +75,10 @@ def to_json(value: object) -> Any:
     def convert(other: Any) -> Any:
         if isinstance(other, Mapping):
             return dict(other)
-        if isinstance(other, set | frozenset | range):
-            return list(other) if isinstance(other, range) else sorted(other)
+        if isinstance(other, range):
+            return list(other)
+        if isinstance(other, set | frozenset):
+            return sorted(other)
         # NumPy arrays and scalars have ``tolist``. Anything else must be a path, or raises TypeError.
         return other.tolist() if hasattr(other, "tolist") else os.fspath(other)
 

@@ -186,16 +186,15 @@ class Network:
         if missing is not None:
             fields["missing"] = missing
         reply = self._request("check", expect=to_json(fields), from_call=within is None)
-        self._expectations[name] = None
+        self._expectations[name] = None  # marks it as undecided, in case the wait is interrupted
         result = self._await_result(reply["scenario"], brief=brief)
         self._expectations[name] = reply["expect"]
         if result.verdict == "held":
             return result
         self._raised.add((name, result.verdict))
         error_class = ViolatedError if result.verdict == "violated" else InconclusiveError
-        raise error_class(
-            f"{name}: {result.reason}", *filter(None, [result.remedy]), folder=self._process.run
-        )
+        remedies = [result.remedy] if result.remedy else []
+        raise error_class(f"{name}: {result.reason}", *remedies, folder=self._process.run)
 
     def close(self) -> Run:
         """Heal, stop the nodes that Seatrial started, and judge the whole run. Repeated calls are safe.
@@ -264,12 +263,12 @@ class Network:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
         deadline = time.monotonic() + EVIDENCE_WITHIN_S
         while True:
-            is_late = time.monotonic() > deadline
+            has_timed_out = time.monotonic() > deadline
             cpu_time_before = time.thread_time()
             index, _ = index_of(self._journal)
             gaps = evidence_gaps(index).keys()
             # Do not wait again for gaps on which an earlier call has already timed out.
-            if gaps <= self._overdue_gaps or is_late:
+            if gaps <= self._overdue_gaps or has_timed_out:
                 self._overdue_gaps = set(gaps)
                 return
             self._pause(cpu_time_before)

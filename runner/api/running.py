@@ -90,7 +90,7 @@ def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
         network=os.path.expanduser(options.get("network") or ""),
         params=parse_pairs("--param", assignments("params", options.get("params"))),
         sets=parse_pairs("--set", assignments("overrides", options.get("overrides"))),
-        network_only=bool(engine.get("led")),
+        network_only=bool(engine.get("led")),  # ``led``: control requests drive the run, not a timeline
         progress=bool(options.get("progress")),
     )
     return RunProcess(CHILD, request.to_json())

@@ -160,7 +160,9 @@ def _describe(search: Search, tally: SearchTally) -> str:
             f"VIOLATED by this schedule ({trials}):",
             *(f"  - {flow(step)}" for step in finding.timeline),
         ]
-        lines += [finding.reason, *([f"log of {finding.error_line}"] if finding.error_line else [])]
+        lines.append(finding.reason)
+        if finding.error_line:
+            lines.append(f"log of {finding.error_line}")
         reruns = (
             f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"
             if finding.confirmation_runs

@@ -96,7 +96,8 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
         final_outcome["faults"] = fault_summary(verdict.faults)
     if not request.reports:
         return final_outcome
-    if request.options.led and outcome.directory:  # the caller has added steps and expectations
+    # A ``led`` run is driven by its caller, which has added steps and expectations to the stored scenario.
+    if request.options.led and outcome.directory:
         scenario = load(RunDirectory(outcome.directory).scenario).scenario or scenario
     result = complete_trial(scenario.name, scenario, outcome, warn=lambda text: emit(note=text))
     return {**final_outcome, "document": result.verdict or placeholder_verdict(result)}

@@ -38,7 +38,7 @@ class Series:
     @property
     def network_key(self) -> str:
         """A short identifier of the existing network that the trials share, without host names."""
-        return self.shares and hashlib.sha256(self.shares.encode()).hexdigest()[:12]
+        return hashlib.sha256(self.shares.encode()).hexdigest()[:12] if self.shares else ""
 
 
 @dataclass(frozen=True)

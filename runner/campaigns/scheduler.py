@@ -92,6 +92,11 @@ class CampaignScheduler:
         first_seed: int | None = None,
         options: RunOptions | None = None,
     ) -> None:
+        """Set up a session that runs up to ``parallel`` trials at once.
+
+        ``whole`` runs all trials even after the decision is certain. ``words`` are further flags for each
+        trial. ``trials`` creates the manager of the trial processes, and ``note`` receives progress lines.
+        """
         self._gate = gate
         self._folder = folder
         self._baseline = baseline

@@ -77,14 +77,14 @@ def compare(now: Sequence[float], before: Sequence[float], *, slower: float, exa
     """
     median_now, median_before = median_of(now), median_of(before)
     p_value = mann_whitney(now, before)
-    is_slower = median_now > median_before * (1 + slower) and median_now - median_before > exact_s
+    exceeds_limits = median_now > median_before * (1 + slower) and median_now - median_before > exact_s
     has_enough = min(len(now), len(before)) >= MIN_TRIALS
     return Comparison(
         median_now,
         median_before,
         p_value,
         (len(now), len(before)),
-        has_enough and is_slower and p_value < SIGNIFICANCE_LEVEL,
+        is_slower=has_enough and exceeds_limits and p_value < SIGNIFICANCE_LEVEL,
     )
 
 

@@ -166,13 +166,17 @@ def _has_figures(record: RunRecord) -> bool:
 
 def _recovery(recovery: Mapping[str, Any]) -> dict[str, Any]:
     """Return an estimate of recovery under its released keys; None means longer than ``within_s``."""
+
+    def rounded(seconds: float | None) -> float | None:
+        return None if seconds is None else round(seconds, 3)
+
     return {
         "trials": recovery["trials"],
-        **{f"{key}_s": recovery[key] and round(recovery[key], 3) for key in ("median", "low", "high")},
+        **{f"{key}_s": rounded(recovery[key]) for key in ("median", "low", "high")},
         "confidence": recovery["confidence"],
         "never": recovery["censored"],
         "within_s": recovery["limit"],
-        "each_s": [seconds and round(seconds, 3) for seconds in recovery["each"]],
+        "each_s": [rounded(seconds) for seconds in recovery["each"]],
     }
 
 

@@ -80,7 +80,8 @@ class Command:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
         error = f"{argv[0]} did not exit within {timeout:g} s"
-        reply, self._reply = self._reply, lambda *_: None
+        reply = self._reply
+        self._reply = lambda *_: None
         reply(None, error)
 
     def _on_exit(self, child: Child) -> None:
@@ -116,7 +117,8 @@ def execute(
 ) -> None:
     """Start a user's command. Raises OSError.
 
-    Reply with the PID after exec, and emit ``exec-exit`` when the process exits.
+    After exec, call ``answer`` once with (``{"pid": PID}``, None) or (None, error). Emit ``exec-exit`` when
+    the program exits.
     """
     child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
     foreign.sessions.add(child.pid)  # so that it is not taken for a node's process

@@ -331,7 +331,9 @@ class Nodes:
 
         SIGKILL and SIGSTOP reach the main processes before this returns. Repeated scans of /proc do the rest.
         A node whose version changes is restarted. Any start in the meantime (after a kill fault, or by a
-        supervisor) uses the version that is desired at that time.
+        supervisor) uses the version that is desired at that time. New disk operations are queued.
+
+        ``since`` is when the change was scheduled; events report their delay from that time.
         """
         changed_count = 0
         for node in self.all.values():
@@ -382,7 +384,11 @@ class Nodes:
         task.step(self.members([node])[node.name], now())
 
     def _change_status(self, node: Node, old_status: str, since: float) -> None:
-        """Start the task that takes a node from its previous status to the desired one."""
+        """Start the task that takes a node from its previous status to the desired one.
+
+        ``since`` is when the change was scheduled. A termination in progress continues instead, and the new
+        status applies after it.
+        """
         new_status = node.desired.status
         node.down_reported = False
         if isinstance(node.task, TerminateTask):
@@ -404,7 +410,7 @@ class Nodes:
             task.number = signal.SIGKILL  # the signal that the task sends
 
     def _down_task(self, node: Node, since: float) -> TerminateTask:
-        """Create the task that terminates a node for a ``down`` condition."""
+        """Create the task that terminates a node for a ``down`` condition that was due at ``since``."""
         signum = signal_number(node.desired.signal)
         on_down = partial(self._on_down, node, node.desired.wipe)
         return TerminateTask(since, on_down, signum, force_at=now() + _ESCALATE_S)
@@ -490,7 +496,7 @@ class Nodes:
             then()
 
     def _pause_task(self, node: Node, since: float) -> PauseTask:
-        """Create the task that pauses a node, writing an undo record for each process first."""
+        """Create the task for a pause that was due at ``since``. It writes undo records before it signals."""
         return PauseTask(
             since, partial(self._on_paused, node), partial(self._paused_processes.record_undo, node.name)
         )
@@ -512,14 +518,15 @@ class Nodes:
         """End the nodes' processes and start them again, whatever their restart policy.
 
         ``wipes`` also erases their data. A node that a ``down`` fault keeps down is started when that fault
-        ends. Nodes that were never started stay as they are.
+        ends. Nodes that were never started stay as they are. ``since`` is when the restart was scheduled.
         """
         signum = signal_number(name_of_signal)
         for name in names:
             node = self.all[name]
             if node.start_requested and not isinstance(node.task, TerminateTask):
                 on_stopped = partial(self._restart_after_stop, "restart", node, wipes)
-                # Processes that start from now on belong to a supervisor's restart, and are spared.
+                # Unless the agent forks the node itself, processes that start from now on belong to a
+                # supervisor's restart, and are spared.
                 spare_after = None if node.forked else _boot_ticks()
                 self._begin_task(
                     node, TerminateTask(since, on_stopped, signum, now() + _ESCALATE_S, spare_after)

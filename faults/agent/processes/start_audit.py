@@ -110,7 +110,8 @@ class StartAudit:
         if is_attached and not is_running_again:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
-        # Use the supervisor's restart counter if there is one, otherwise the kernel's process events.
+        # Use the supervisor's restart counter if it has been read (``restart_offset`` is then set), otherwise
+        # the kernel's process events.
         if is_attached and node.restart_offset is not None:
             read_state(self._loop, node, partial(self._compare_counter, restart, node.pid))
         elif is_attached:

@@ -91,7 +91,10 @@ class Starter:
     # --- direct fork
 
     def _fork(self, node: Node, ready: Ready) -> None:
-        """Fork the node's program, holding it before exec if it must be paused or get clock skew."""
+        """Fork the node's program, holding it before exec if it must be paused or get clock skew.
+
+        ``ready`` receives (node, pid, error) after exec or, for a paused node, before it.
+        """
         spec = node.spec
         program = node.program()
         if not program.run:

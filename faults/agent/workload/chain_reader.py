@@ -182,7 +182,7 @@ class ChainReader:
         """Poll the chain for new blocks and, once the audit is requested, try it until there is a result."""
         while self._result is None:
             expected_keys = self._expected_keys  # None until the audit is requested
-            expired = monotonic() >= self._deadline
+            expired = monotonic() >= self._deadline  # the audit's wait for missing keys is over
             try:
                 yield from self._probe_future_block()
                 yield from self._follow(thorough=expired)

@@ -93,8 +93,10 @@ class Connection:
 
     def _on_socket_event(self, events: int) -> None:
         """Continue any connecting or sending, then read the response."""
-        if (not self._connected or self._unsent) and not self._write(events):
-            return
+        if not self._connected or self._unsent:
+            may_be_readable = self._write(events)
+            if not may_be_readable:
+                return
         try:
             data = self.recv(_READ_SIZE)
         except BlockingIOError:
@@ -206,7 +208,10 @@ class Pool:
         self._queue_timeout_reason = _NONE_FREE
 
     def ask(self, token: Any, data: bytes, until: float) -> None:
-        """Send a request as soon as there is a connection, and give it up at ``until`` (monotonic s)."""
+        """Send a request as soon as there is a connection, and give it up at ``until`` (monotonic s).
+
+        ``token`` identifies the request in the pool's callbacks.
+        """
         idle = self._idle
         while idle:
             connection = idle.pop()

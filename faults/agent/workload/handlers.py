@@ -88,7 +88,7 @@ class WorkloadServer:
         request.ok({})
 
     def _do_seek(self, request: Request) -> None:
-        """Start the final read-back of the listed keys, and reply when it has finished."""
+        """Start the final read-back of the keys in ``of`` (stream → ranges), and reply when it ends."""
         keys_by_stream = {
             int(stream): number_ranges.read(text) for stream, text in request.fields["of"].items()
         }

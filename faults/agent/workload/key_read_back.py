@@ -65,7 +65,7 @@ class KeyReadBack:
         self.transport: Transport
 
     def advance(self) -> None:
-        """Send lookups up to the concurrency limit."""
+        """Send lookups up to the concurrency limit, and end the round once none is in flight."""
         if self._ended:
             return
         self._timer = None
@@ -99,11 +99,15 @@ class KeyReadBack:
             self._timer = self._loop.at(at, self.advance)
 
     def settled(self, key: Key, at: float, outcome: Outcome) -> None:
-        """Record the outcome of one lookup."""
+        """Record the outcome of a lookup that ended at the time ``at``, and schedule the next lookups.
+
+        The key is recorded as found or missing, or else queued for a retry.
+        """
         self._in_flight -= 1
         kind, reason = outcome
-        self._round_failed = self._round_failed or kind in (UNKNOWN, UNSENT)
-        self._failure = reason if kind in (UNKNOWN, UNSENT) else ""
+        lookup_failed = kind in (UNKNOWN, UNSENT)
+        self._round_failed = self._round_failed or lookup_failed
+        self._failure = reason if lookup_failed else ""
         if not self._failure:
             self._last_response_at = max(self._last_response_at, at)
         # ACKED and TWICE mean found, and REFUSED not found. A key counts as missing only in the final round.

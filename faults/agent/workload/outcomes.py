@@ -170,7 +170,10 @@ class ResponseClassifier:
         self._needs_json = self._success_condition is not None or bool(self._errors)
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
-        """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
+        """Classify an HTTP response as a success, a definite failure or an unknown outcome.
+
+        ``fill`` substitutes the request's variables in expected values. The default leaves them unchanged.
+        """
         succeeded = 200 <= status < 300
         document = None
         # Parse the body only if a condition needs it, or if it is small and may hold an error.

@@ -158,7 +158,10 @@ class ProgramTransport:
         self._read(fd)
 
     def _read(self, fd: int) -> bool:
-        """Read from stdout or stderr; return whether more data may be available."""
+        """Read from stdout or stderr; return whether more data may be available.
+
+        Each complete line of stdout is handled as a response.
+        """
         try:
             data = os.read(fd, 1 << 16)
         except BlockingIOError:

@@ -71,7 +71,10 @@ class RegisterClient:
         self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Send the next register operation as the request ``asked``, with the deadline ``until``."""
+        """Send the next register operation.
+
+        ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
+        """
         call = self._next_call(asked)
         self._pending[asked] = call, self._register_index, monotonic()
         self._transport.call(asked, key, call, until)

@@ -94,7 +94,7 @@ class HttpRegisters:
                 self._routes[kind] = template, pool
 
     def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
-        """Send an operation; it times out at ``until``."""
+        """Send an operation; it times out at ``until``. Only client programs need its ID, ``key``."""
         template, pool = self._routes[call.kind]
         pool.ask((request_key, call), template.filled(call.fill), until)
 
@@ -185,6 +185,7 @@ class ProgramRegisters(ProgramTransport):
     def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation whose ID is ``key``; it times out at ``until``."""
         self._kinds[request_key] = call.kind
+        # The line is KIND ID REGISTER [EXPECTED] [VALUE]. Arguments that this kind lacks are empty.
         fields = filter(None, (call.kind, key.decode(), call.key, call.expected, call.value))
         self._submit(request_key, key, " ".join(fields).encode() + b"\n", until)
 

@@ -42,7 +42,10 @@ class Stream:
         timeout: float,
         number: int = 0,
     ) -> None:
-        """Create the stream with the index ``place``. The caller then sets its ``transport``."""
+        """Create the stream with the index ``place``. The caller then sets its ``transport``.
+
+        Request i is due at ``first + i * every``. ``number`` is the first request that this host sends.
+        """
         self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
         self.first, self._interval_s, self._timeout = first, every, timeout
         self.sent = self._settled = self._reported = number

@@ -232,7 +232,11 @@ class PodPool(TrialProcesses):
     def begin(
         self, trial: GateTrial, series: Series, *, out: Path, words: Sequence[str], run: str = ""
     ) -> None:
-        """Queue a trial for the next free pod."""
+        """Queue a trial for the next free pod.
+
+        ``words`` are further flags for ``seatrial run``. The result is unpacked into ``out``, and ``run``
+        overrides the name of its directory.
+        """
         self._unfinished_trials += 1
         self._tasks.put(_Task(trial, series, out, words, run))
 
@@ -290,7 +294,10 @@ class PodPool(TrialProcesses):
                 self._shutting_down.wait(PAUSE_S)
 
     def _run_task(self, pod: RunnerJob, task: _Task) -> None:
-        """Run a trial in a pod. If it cannot start there, requeue it and raise NetworkError."""
+        """Run a trial in a pod, unpack its result, emit its verdict, and queue its exit for ``wait``.
+
+        If the pod cannot be reached, requeue the trial and raise NetworkError.
+        """
         try:
             if self.stopped:
                 raise NetworkError(NOT_STARTED)

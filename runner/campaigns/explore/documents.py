@@ -77,7 +77,10 @@ def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
 
 
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
-    """Format a finding without absolute paths. It runs in ``folder``, or beside the original scenario."""
+    """Format a finding as a scenario without absolute paths, with the summary ``about`` as a comment.
+
+    The scenario runs in the search's ``folder``, or beside the original scenario.
+    """
     document = with_timeline(scenario, timeline)
     document[RESOLVED] = {
         "search": folder.name,
@@ -101,6 +104,7 @@ def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str
     output_lines = list(heading)
     other_keys = [k for k in document if k not in (*leading_keys, "timeline", "expect", RESOLVED)]
     for key in (*leading_keys, *other_keys):
-        output_lines += lines(key, document[key]) if key in document else []
+        if key in document:
+            output_lines += lines(key, document[key])
     output_lines += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
     return "\n".join([*output_lines, *lines(RESOLVED, document[RESOLVED])]) + "\n"

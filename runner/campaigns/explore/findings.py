@@ -77,8 +77,9 @@ def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] =
     """
     cause = violation.causes[0]
     output = re.sub(r"\w*\d\w*", "#", cause.output)  # mask every word that contains a digit
-    at_s = violation.failed_s if cause.condition == Available.name else None
-    kinds = sorted({fault.kind for fault in faults if at_s is not None and _is_active(fault, at_s)})
+    kinds: list[str] = []
+    if cause.condition == Available.name and violation.failed_s is not None:
+        kinds = sorted({fault.kind for fault in faults if _is_active(fault, violation.failed_s)})
     return repr((violation.phase, replace(cause, height=None, key="", output=output), *kinds))
 
 
@@ -114,7 +115,8 @@ class Coverage:
 
     def add(self, schedules: int, faults: Collection[FaultVerdict]) -> None:
         """Count the schedules and faults that a trial started."""
-        self.schedules += schedules if faults else 0
+        if faults:  # a trial that injected no fault has tested no schedule
+            self.schedules += schedules
         for fault in faults:
             row = self.faults.setdefault(fault.kind, FaultCoverage())
             row.injected += 1

@@ -46,7 +46,9 @@ def load_space(
     if faults:
         templates = _read_steps(faults, scenario)
     else:
-        files = ["faults.yaml", *(["disk_faults.yaml"] if not why_no_disk_faults(network) else [])]
+        files = ["faults.yaml"]
+        if not why_no_disk_faults(network):
+            files.append("disk_faults.yaml")
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
         templates += [*upgrades(network), *operation_steps(scenario, allow_exec=allow_exec), *outages]
     default_indexes = frozenset(() if faults else range(len(templates)))
@@ -135,7 +137,9 @@ def _step_problem(
 def _first_if_all_fail(problems: Iterator[str]) -> str:
     """Return the first problem if every attempt has one, or else "" after the first success."""
     first_problem = next(problems)
-    return first_problem if first_problem and all(problems) else ""
+    if not first_problem:
+        return ""
+    return first_problem if all(problems) else ""  # ``all`` stops the lazy attempts at the first success
 
 
 def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, Any]]:

@@ -167,7 +167,8 @@ class ScheduleQueue:
             )
             left_out = self._left_out - {first_template} if uses_subset else set()
             schedule = self._aged(self._space.generate(self._rng, unavailable | left_out, first_template))
-            if not (rejection := self._admit(schedule)):
+            rejection = self._admit(schedule)
+            if not rejection:
                 self._untried -= {first_template}
                 return schedule
         if not self._seen:

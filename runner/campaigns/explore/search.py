@@ -141,6 +141,7 @@ class Search(TrialRunner):
     ) -> Trial | None:
         """Run the simulation's candidates, then random schedules, and return the first trial that fails.
 
+        Each finished trial updates the coverage, the pace and the skipped faults, and the search is saved.
         Schedules that were not reached are queued again.
         """
         unfinished: list[Schedule] = []
@@ -252,7 +253,11 @@ class Search(TrialRunner):
             yield self._reruns.pop(0)
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
-        """Record a failure as a duplicate, or shrink and confirm it."""
+        """Record a failure as a finding, then shrink and confirm it.
+
+        A duplicate, or a failure that needs default faults beyond the fault model, is only recorded. Such
+        faults, and power losses that reproduce a failure, become rare in ``queue``.
+        """
         self._failures[failure.executed_schedule] = failure
         counterexample = self._finding(failure.executed_schedule, broke=0, tried=0, after_s=self._clock.now())
         earlier_findings = self.findings
@@ -274,7 +279,7 @@ class Search(TrialRunner):
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
         smallest, reproductions = self._shrink_and_confirm(failure)
         counterexample = self._finding(smallest, reproductions, CONFIRMATION_RUNS, counterexample.after_s)
-        self._record(earlier_findings, counterexample)
+        self._record(earlier_findings, counterexample)  # replaces the unshrunk finding recorded above
         if not reproductions:
             self.note("the failure did not reproduce; continuing the search")
         elif self.space.defaults and any(map(cuts_power, counterexample.timeline)):
@@ -328,6 +333,7 @@ class Search(TrialRunner):
         reproductions = self._confirm(smallest)
         # Simpler values can turn a certain failure into a rare one.
         failing_schedules = filter(None, (original, *self._outcomes.values()))
+        # The first of them with as few steps as the smallest still has its original values.
         unsimplified = next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
         if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
@@ -381,7 +387,10 @@ class Search(TrialRunner):
     # -- findings
 
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
-        """Build the finding of a failed schedule that failed again in ``broke`` of ``tried`` reruns."""
+        """Build the finding of a failed schedule that failed again in ``broke`` of ``tried`` reruns.
+
+        ``after_s`` is the time from the start of the search to the violation.
+        """
         timeline = self.space.timeline(schedule)
         plan, _ = self._plan(schedule)
         labels = hazards(timeline) + twin_hazards(plan)

@@ -140,7 +140,8 @@ class SearchSpace:
         for key, value in template.items():
             for options in choices_in(value):
                 weights = [1 / (self._seconds(option) or 1) for option in options] if key == "for" else None
-                picks += rng.choices(range(len(options)), weights)
+                (pick,) = rng.choices(range(len(options)), weights)
+                picks.append(pick)
         return tuple(picks)
 
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:

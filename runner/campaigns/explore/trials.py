@@ -213,8 +213,8 @@ class TrialRunner:
                     yield self._accept(self._running.pop(ended.key), result, ended)
 
     def _end(self, pool: TrialPool) -> None:
-        """Wait for the running trials. Raises SearchError or Interrupted if the pool was stopped."""
-        stopped = pool.processes.stopped
+        """Cancel and await the running trials. Raises SearchError or Interrupted if the pool was stopped."""
+        stopped = pool.processes.stopped  # read first, because cancelling also stops the processes
         pool.cancel(pool.failure)
         if pool.failure:
             raise SearchError(pool.failure, NOT_HEALED if pool.left_fault else ABORTED)
@@ -246,7 +246,8 @@ class TrialRunner:
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
         """Build the ``Trial`` of a finished schedule, with the rounds that it reached and their victims.
 
-        Raises SearchError if the inputs have changed, or if the network has never been able to start.
+        Also print a progress line, and delete the nodes' data unless the trial shows a new symptom. Raises
+        SearchError if the inputs have changed, or if the network has never been able to start.
         """
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
@@ -261,7 +262,7 @@ class TrialRunner:
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
         steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
         # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
-        fallback_round = schedule[-1 if result.counts else 0].round
+        fallback_round = schedule[-1].round if result.counts else schedule[0].round
         last_round = max((s.round for s in steps if self.space.name(s) in victims), default=fallback_round)
         executed = tuple(step for step in steps if step.round <= last_round)
         fault_summary = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(executed))

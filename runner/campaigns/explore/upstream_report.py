@@ -28,7 +28,9 @@ def error_lines(run: Path) -> dict[str, list[str]]:
 
     Nodes that crashed come first, then those with fatal lines.
     """
-    nodes_with_fatal, nodes_with_errors, nodes_with_warnings = (dict[str, list[str]]() for _ in range(3))
+    nodes_with_fatal: dict[str, list[str]] = {}
+    nodes_with_errors: dict[str, list[str]] = {}
+    nodes_with_warnings: dict[str, list[str]] = {}
     nodes, _ = _header(run)
     for node in nodes:
         fatal_lines: list[str] = []

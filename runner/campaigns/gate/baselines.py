@@ -74,11 +74,11 @@ def read(path: Path) -> Baseline:
             name=_name(path, gate_state.decision.answer),
             recoveries={name: tally.recoveries for name, tally in tallies.items()},
             identities={name: tally.identity for name, tally in tallies.items()},
-            problem=invalid and f"the baseline is unusable: {invalid}",
+            problem=f"the baseline is unusable: {invalid}" if invalid else "",
         )
     stored = folder.read(path)
     names = [series.name for series in stored.gate.series]
-    problem = stored.invalid and f"the baseline is unusable: {stored.invalid}"
+    problem = f"the baseline is unusable: {stored.invalid}" if stored.invalid else ""
     if not stored.identities:
         problem = "the baseline's gate.json does not record its inputs; give the folder with its trials"
     recoveries = {

@@ -53,6 +53,7 @@ class Rule:
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that enough trials of each series held."""
     rule = Rule("held", caveats=without_faults(gate.series))
+    # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
     if brief_count := sum(result.held and result.ended == "decided" for result in results):
         rule.caveats.append(f"'brief' ended {count(brief_count, 'trial')} early: {BRIEF}")
     for tally in tallies:

@@ -77,7 +77,7 @@ def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
 
     Raises DirectoryError.
     """
-    data = {**folder.definition(gate), "compared_with": baseline and _baseline_json(baseline)}
+    data = {**folder.definition(gate), "compared_with": _baseline_json(baseline) if baseline else None}
     text = json.dumps(data, indent=2, allow_nan=False) + "\n"
     previous = text  # without a readable earlier definition, there is nothing to keep
     with suppress(OSError, ValueError):
