@@ -136,7 +136,7 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
             gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last_sent)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
         requests = load.during[fault]
-        if requests.due == requests.missed:  # none of the scheduled requests was sent
+        if requests.due == requests.missed:  # each was unsent, failed in the client, or is unrecorded
             gaps.append(Gap(f"no request was sent during {fault}", sending_remedy(load)))
         # ``overall`` marks a claim about the whole run.
         elif not requests.acknowledged and evidence.overall:
