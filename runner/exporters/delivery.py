@@ -64,6 +64,7 @@ class Delivery:
         """
         began = time.monotonic()
         self._thread.join(max(seconds, 0.0))
+        # Read ``min_drain_s`` only now: the worker sets it when it has opened the exporter.
         self._thread.join(max(began + self.min_drain_s - time.monotonic(), 0.0))
         self._given_up.set()
         with self._changed:
@@ -109,7 +110,10 @@ class Delivery:
             self._close_exporter(exporter)
 
     def _close_exporter(self, exporter: Exporter) -> None:
-        """Close the exporter, retrying until it succeeds or the command stops waiting."""
+        """Close the exporter, retrying until it succeeds or the command stops waiting.
+
+        A failure other than RetryableError is recorded, and the exporter then counts as closed.
+        """
         while True:
             # Once the command has stopped waiting, do not try before the server's requested delay is over.
             if self._given_up.is_set() and time.monotonic() < self._retry_at:

@@ -182,7 +182,10 @@ class RunMetrics:
                 )
 
     def _run_metrics(self) -> Iterable[Family]:
-        """Yield the current run's identity, times, unhealed changes and workload counters."""
+        """Yield the current run's identity, times, unhealed changes and workload counters.
+
+        ``left`` is the number of fault changes that could not be undone.
+        """
         run = self.run
         if run:
             labels = {

@@ -65,7 +65,9 @@ class Notices:
                 yield run.notice(event, "run-began", f"begins on {len(event.get('nodes') or ())} nodes")
         if run is not None:
             yield from run.of(event)
-        if kind == "exit" and (exited_run := self._runs.pop(run_key, None)) and not exited_run.ended:
+        # Forget a run when its process exits. It is lost if it had not ended by then.
+        exited_run = self._runs.pop(run_key, None) if kind == "exit" else None
+        if exited_run and not exited_run.ended:
             yield exited_run.notice(
                 event,
                 "run-lost",
@@ -101,7 +103,10 @@ class _Run:
             yield from self._healing_notices(event)
 
     def notice(self, event: Event, what: str, text: str, **about: Any) -> Notice:
-        """Build a notice about this run, with the event's timestamp."""
+        """Build a notice about this run, with the event's timestamp.
+
+        ``what`` is the kind of notice, such as "fault-began", and ``about`` holds its further attributes.
+        """
         run = self.event
         name = str(run.get("run", ""))
         return Notice(

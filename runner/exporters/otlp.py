@@ -50,7 +50,10 @@ class Otlp:
         self._refused: list[str] = []
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Send the current metrics and the events' logs and spans. Raises RetryableError, PermanentError."""
+        """Send the current metrics and the events' logs and spans. Raises RetryableError, PermanentError.
+
+        Return the seconds after which to be called again, even without events.
+        """
         # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._last_batch = events
@@ -61,7 +64,7 @@ class Otlp:
                 "metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC), self._started)
             )
         self._send_trace()
-        return RESEND_INTERVAL_S  # to be called again by then, even without events
+        return RESEND_INTERVAL_S
 
     def close(self) -> None:
         """Finish and send the traces of runs without a verdict. Raises RetryableError, PermanentError."""

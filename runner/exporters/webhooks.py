@@ -142,7 +142,8 @@ class _PayloadBuilder:
 def address(kind: str, where: str, variable: str) -> str:
     """Read a URL from the environment variable ``where``, or else ``variable``.
 
-    Raises BadTarget.
+    Raises BadTarget. ``kind`` is the exporter's name, for the error message. An invalid ``where`` is not
+    quoted in that message, because it may be the secret URL itself.
     """
     if where and not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", where):
         raise BadTarget(

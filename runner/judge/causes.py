@@ -27,9 +27,13 @@ def subject(leaf: Is | Named) -> Cause:
     """Return a cause without details, which only names a condition (``leaf``) and its fact or pattern."""
     if isinstance(leaf, Is):
         return Cause(BOUND, leaf.bound.fact)
-    fields = (getattr(leaf.predicate, name, "") for name in ("fact", "pattern"))
-    fact, pattern = (value if isinstance(value, str) else "" for value in fields)
-    return Cause(leaf.predicate.name, fact, pattern)
+    fact = getattr(leaf.predicate, "fact", "")
+    pattern = getattr(leaf.predicate, "pattern", "")
+    return Cause(
+        leaf.predicate.name,
+        fact if isinstance(fact, str) else "",
+        pattern if isinstance(pattern, str) else "",
+    )
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:

@@ -24,7 +24,11 @@ from runner.scenario.model import All, Is, Named, Not, Scenario, That
 
 
 def evaluate(that: That, view: View) -> Finding:
-    """Evaluate an expression at the view's instant. A predicate that raises gives unknown."""
+    """Evaluate an expression at the view's instant. A predicate that raises gives unknown.
+
+    In an ``after`` window, a result that is unknown because a node has been silent for too long becomes a
+    violation.
+    """
     if isinstance(that, All):
         return conjunction(applicable([evaluate(part, view) for part in that.parts]))
     finding = _evaluate(that, view)

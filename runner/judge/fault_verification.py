@@ -128,6 +128,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     evidence = _claim_evidence(verified) + continuity_evidence
     effective, reason = _overall(occurrence, verified, continuity_evidence)
     if effective is not True:
+        # The agents' errors are the likely cause, so they come first.
         reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
     healed, heal_problem = _healed(index, occurrence, verified)
     # A confirmed fault becomes unverified if a target was unreachable, a wipe is unverified, or the fault did
@@ -257,11 +258,8 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
     matching = [
         claim for claim in sorted(occurrence.claims) if (claim in instantaneous_claims()) == is_instant
     ]
-    return (
-        matching
-        if occurrence.claims & instantaneous_claims() and occurrence.claims - instantaneous_claims()
-        else sorted(occurrence.claims)
-    )
+    has_both_kinds = occurrence.claims & instantaneous_claims() and occurrence.claims - instantaneous_claims()
+    return matching if has_both_kinds else sorted(occurrence.claims)
 
 
 def _overall(

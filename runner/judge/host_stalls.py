@@ -367,7 +367,9 @@ class StallReview:
         ``episode`` holds the consecutive failed samples.
         """
         frame = window.frame
-        start, end = (sample.finding.polled or sample.t for sample in (episode[0], episode[-1]))
+        # Date each sample by the poll of its facts, if that has a time of its own.
+        start = episode[0].finding.polled or episode[0].t
+        end = episode[-1].finding.polled or episode[-1].t
         # Give even a single failed sample a duration.
         end = max(start, end) + 0.01
         undisrupted_s = self._stalls.free_s(start, end, disrupted_spans)

@@ -145,7 +145,8 @@ def _fails(sample: SampleResult) -> bool:
 
 def _observed_s(failure: Sequence[SampleResult]) -> float:
     """Return the time from the first to the last observation of a failure."""
-    first, last = (sample.finding.polled or sample.t for sample in (failure[0], failure[-1]))
+    first = failure[0].finding.polled or failure[0].t
+    last = failure[-1].finding.polled or failure[-1].t
     return last - first
 
 

@@ -119,8 +119,12 @@ class LiveJudge:
             return NOTHING_SEEN
         key = (id(that), since)
         if key not in self._cache:
+            # A trigger has no fault of its own, so the start of monitoring serves as the fault's start.
             monitored_from = since + (self.history.zero or 0.0)
-            self._cache[key] = that, self._evaluate(that, "trigger", monitored_from, monitored_from)
+            self._cache[key] = (
+                that,
+                self._evaluate(that, "trigger", since=monitored_from, fault_began_at=monitored_from),
+            )
         _, finding = self._cache[key]
         return finding
 
@@ -312,6 +316,7 @@ class LiveJudge:
         """Update the streak of each ``before`` expectation with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
+                # No fault has begun, so the window's opening serves as the fault's start.
                 first_sample_at = self.history.first_sample or snapshot.t
                 finding = self._evaluate(expectation.that, "before", first_sample_at, first_sample_at)
                 self._before_streaks[expectation.name].feed(snapshot.t, finding)
@@ -341,7 +346,8 @@ class LiveJudge:
     ) -> LiveRecovery:
         """Return the tracker of an ``after`` window; a new one if there is none or its opening has moved.
 
-        ``opens`` is the end of the fault ``occurrence``.
+        ``opens`` is the end of the fault ``occurrence``. A new tracker's deadline is extended by ``LATER_S``,
+        because the final verdict may date that end later.
         """
         existing = self._recoveries.get((expectation.name, occurrence))
         if existing and abs(existing.opens - opens) <= LATER_S:
@@ -351,7 +357,11 @@ class LiveJudge:
         )
 
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
-        """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker."""
+        """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker.
+
+        ``t`` is the sample's time, and ``occurrence`` names the window's fault. From ``excused_from`` on,
+        another fault excuses a relapse.
+        """
         expression = recovery.expectation.that
         finding = self._evaluate(
             expression, "after", recovery.opens, recovery.fault_began_at, occurrence=occurrence
@@ -473,6 +483,7 @@ class LiveJudge:
                     ExpectationStatus(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")
                 ]
             timeline_start = self.history.zero
+            # The window has no fault of its own, so its opening serves as the fault's start.
             finding = self._evaluate(expectation.that, "always", timeline_start, timeline_start)
             return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
         if phase == "during":

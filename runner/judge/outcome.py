@@ -151,7 +151,10 @@ def remedies(
     unverified: Sequence[str],
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
-    """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first."""
+    """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first.
+
+    ``unverified`` has, for each stop condition, the reason why it could not be evaluated, or an empty string.
+    """
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     # Instruction → a value that is true if it applies. ``index.zero`` is set once the timeline has begun.
     applies = {

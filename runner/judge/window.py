@@ -285,7 +285,11 @@ class Window:
                 self._record_nodes(view.now.t, track.evaluate(closing_view))
 
     def _finish_sampled(self, view: View) -> None:
-        """Close the sampled conditions: count last events, and decide or withdraw provisional results."""
+        """Close the sampled conditions: count last events, and decide or withdraw provisional results.
+
+        Also record, for the verdict, the longest halts that ``progress`` would let pass, the nodes that
+        another fault stopped, and those that restarted too close to the window's end to show a halt.
+        """
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._record_stopped_nodes(view)

@@ -131,7 +131,7 @@ def _check_frames(
 
     # A check that refers to no fault counts from the call.
     if not expectation.of:
-        yield deadline("", called_at, called_at, CALL)
+        yield deadline(fault_name="", fault_began_at=called_at, opens=called_at, origin=CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
     heal_times = (ended(index, proofs[name]) for name in ended_faults if name in proofs)

@@ -29,7 +29,11 @@ def workload_stats(index: JournalIndex) -> dict[str, WorkloadVerdict]:
 
 
 def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
-    """Summarize one workload: its request counts, outages, latencies, and lost or duplicated writes."""
+    """Summarize one workload: its request counts, outages, latencies, and lost or duplicated writes.
+
+    In the result, ``whys`` counts the failures by reason, ``doubled`` counts the duplicated writes,
+    ``astray`` has examples of lost or else duplicated writes, and ``late_s`` is the load generator's lag.
+    """
     streams = [*load.streams.values()]
     total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
     reasons: dict[str, int] = {}

@@ -97,7 +97,11 @@ def onsets_of(
 
 
 def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:
-    """Return the longest time without a block that ``progress`` accepts in this run."""
+    """Return the longest time without a block that ``progress`` accepts in this run.
+
+    The result is in seconds: the maximum over all ``progress`` checks and layers, given the block intervals
+    that a replay of the journal shows.
+    """
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     for event in events:

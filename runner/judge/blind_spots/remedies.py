@@ -44,7 +44,11 @@ class Check(NamedTuple):
 
 
 def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool, has_height: bool = False) -> str:
-    """Return the remedy for a defect that would not show in the journal."""
+    """Return the remedy for a defect that would not show in the journal.
+
+    ``has_chain`` and ``has_height`` mean that the nodes do report blocks or a height, but that the defect
+    could not be planted in them.
+    """
     if defect == "lost_write" and any(load.readers for load in index.loads.values()):
         return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
     if defect in ("fork", "rollback") and has_chain:

@@ -43,7 +43,11 @@ class Replays:
     def plant(
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
     ) -> Planted | NotPlanted:
-        """Plant a defect into the run's journal, or ``into`` one that has defects already."""
+        """Plant a defect into the run's journal, or ``into`` one that has defects already.
+
+        The defect begins at ``node`` at the run-clock time ``at``. ``load`` names the workload of a lost
+        write.
+        """
         events = into or self.events
         is_permanent = defect not in MOMENTARY
         layers = tuple(self.layers.members.values())
@@ -59,7 +63,10 @@ class Replays:
         )
 
     def failing(self, events: Events, expectations: Sequence[Expectation]) -> dict[str, Expectation]:
-        """Return the expectations that do not hold, by the name of each window. Raises OverBudgetError."""
+        """Return the expectations that do not hold, by the name of each window. Raises OverBudgetError.
+
+        Each call with any expectations judges the journal once, which uses one replay of the budget.
+        """
         if not expectations:
             return {}
         self._budget -= 1

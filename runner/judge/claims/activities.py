@@ -14,7 +14,10 @@ from runner.records.verdict import Evidence
 
 
 def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify one activity. A failed activity has an unknown effect, so it is inconclusive."""
+    """Verify one activity. A failed activity has an unknown effect, so it is inconclusive.
+
+    A request that failed only because its nodes hit a crash point counts as succeeded.
+    """
     event = index.activities.get(occurrence.name)
     if event is None:
         reason = "the activity's result was not reported"
@@ -27,7 +30,8 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
         succeeded, summary = True, f"a crash point interrupted the request ({event['why']})"
     evidence = (Evidence("activity", "ends without an error", summary, end, True if succeeded else None),)
     if status == "unfinished":
-        return ClaimResult(None, None, start, None, evidence, summary, summary)
+        # One reason explains both the unknown effect and the unknown heal.
+        return ClaimResult(None, None, start, None, evidence, why=summary, why_left=summary)
     # Rollback is up to the activity's author, so Seatrial has nothing to heal.
     return ClaimResult(True if succeeded else None, True, start, end, evidence, "" if succeeded else summary)
 

@@ -135,7 +135,7 @@ def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Itera
         if {a, b} & occurrence.involved_nodes and _is_closed(index, (a, b), port, middle):
             name = f"{a}→{b}"
             ordinary_heartbeats = Heartbeats(
-                index, name, (a, b), index.heartbeats.get((a, b), ()), lambda _: False
+                index, name, (a, b), index.heartbeats.get((a, b), ()), is_cut=lambda _: False
             )
             is_dropped_at = partial(_drops, index, (a, b), port)
             # The label ends with the probed side: "to" for the destination port, "from" for the source port.
@@ -204,21 +204,26 @@ def _unverified_port(
         if not (blocks[i] | blocks[j]) & occurrence.involved_nodes:
             continue
         # The (port, side) combinations between these blocks that were probed, and those that were dropped.
-        tested, blocked = (
-            {
-                (probe.port, probe.side)
-                for probe in probes
-                if probe.pair[0] in blocks[i] and probe.pair[1] in blocks[j]
-            }
-            for probes in (probed, blocked_probes)
-        )
+        tested = _ports_and_sides(probed, blocks[i], blocks[j])
+        blocked = _ports_and_sides(blocked_probes, blocks[i], blocks[j])
         for port in ports:
             has_dropped_probe = any(probed_port == port for probed_port, _ in blocked)
             has_unconfirmed_side = any(probed_port == port for probed_port, _ in tested - blocked)
             if not has_dropped_probe or has_unconfirmed_side:
-                senders, receivers = (names(sorted(blocks[k]), 3) for k in (i, j))
+                senders, receivers = names(sorted(blocks[i]), 3), names(sorted(blocks[j]), 3)
                 return f"no probe confirmed that only port {port} is blocked from {senders} to {receivers}"
     return ""
+
+
+def _ports_and_sides(
+    probes: Sequence[PortHeartbeats], senders: frozenset[str], receivers: frozenset[str]
+) -> set[tuple[Port, str]]:
+    """Return the (port, side) of each probe that goes from one of the senders to one of the receivers."""
+    return {
+        (probe.port, probe.side)
+        for probe in probes
+        if probe.pair[0] in senders and probe.pair[1] in receivers
+    }
 
 
 def _unverified_probe(probe: PortHeartbeats) -> str:
@@ -228,7 +233,11 @@ def _unverified_probe(probe: PortHeartbeats) -> str:
 def _verify_heal(
     index: JournalIndex, usable: Sequence[PortHeartbeats], end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check the heal like ``verify_heal``, but be inconclusive if a pair has stayed unreachable."""
+    """Check the heal like ``verify_heal``, but be inconclusive if a pair has stayed unreachable.
+
+    Return (result, time of heal, problem). ``usable`` are the probes that pass while their port is open, and
+    ``end`` is the end of the fault. A probe's state is None while no other traffic passes.
+    """
     healed, healed_at, problem = verify_heal(index, usable, end)
     cut_off = [
         probe.name
@@ -271,7 +280,8 @@ class PortMeasurement(StreamMeasurement):
             blocks, port_cuts = model.on_links(PortCut)
             for (i, j), cut in port_cuts.items():
                 rng = Random(f"{self._run.seed} {sorted(blocks[i])} {sorted(blocks[j])}")
-                sources, destinations = (_sample_nodes(rng, blocks[k]) for k in (i, j))
+                sources = _sample_nodes(rng, blocks[i])
+                destinations = _sample_nodes(rng, blocks[j])
                 pairs = [(a, b) for a in sources for b in destinations if a != b]
                 pairs = [pair for pair in pairs if not model.is_cut(*pair)] or pairs
                 for port in cut.ports:

@@ -83,7 +83,8 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
             "no connection was observed before the reset" if checks else "the connections were not sampled"
         )
         return ClaimResult(None, None, reset_at, None, tuple(evidence), reason)
-    return ClaimResult(True, True, reset_at, reset_at, tuple(evidence))
+    # A reset is instantaneous, so it is healed as soon as it takes effect.
+    return ClaimResult(True, True, effective_at=reset_at, healed_at=reset_at, evidence=tuple(evidence))
 
 
 def _concerns(pairs: object, occurrence: Occurrence) -> bool:
@@ -117,7 +118,10 @@ class ResetMeasurement(Measurement):
                 self._run.ahead(span.start_s - AHEAD_S, measure)
 
     def _list_before_reset(self, occurrence: str, cuts: Mapping[str, Any], at_s: float) -> None:
-        """Request the list of connections, unless the reset at ``at_s`` has already begun."""
+        """Request the list of connections, unless the reset at ``at_s`` has already begun.
+
+        ``cuts`` selects the node pairs. ``eye`` addresses the agent's monitor process.
+        """
         if self._run.timeline() < at_s:
             self._run.ask(
                 "streams", partial(self._record_before_reset, occurrence, cuts, at_s), eye=True, of=cuts
@@ -126,7 +130,11 @@ class ResetMeasurement(Measurement):
     def _record_before_reset(
         self, occurrence: str, cuts: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]
     ) -> None:
-        """Keep the connections from before the reset, and schedule a second listing after it."""
+        """Keep the connections from before the reset, and schedule a second listing after it.
+
+        ``reply`` is the first listing, ``cuts`` selects the node pairs, and ``at_s`` is the timeline time of
+        the reset. ``eye`` addresses the agent's monitor process.
+        """
         before, since = _connections(reply), self._run.journalled(reply["at"])
         callback = partial(self._journal_survivors, occurrence, before, since)
         self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=cuts))
@@ -134,7 +142,10 @@ class ResetMeasurement(Measurement):
     def _journal_survivors(
         self, occurrence: str, before: set[Connection], since: float, reply: Mapping[str, Any]
     ) -> None:
-        """Journal the connections that were listed both before and after the reset."""
+        """Journal the connections that were listed both before and after the reset.
+
+        ``before`` was listed at the journal time ``since``. ``reply`` is the listing after the reset.
+        """
         survivors = before & _connections(reply)
         emit(
             self._run.write,

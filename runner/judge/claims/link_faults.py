@@ -104,7 +104,11 @@ class _Check:
     """A label suffix for a measurement taken while the fault is not active."""
 
     def stats_by_pair(self) -> Iterator[tuple[Pair, PacketStats]]:
-        """Yield each measured node pair with its packet statistics."""
+        """Yield each measured node pair with its packet statistics.
+
+        ``late_s`` is the measurement's scheduling delay, and ``over`` the period over which its packets were
+        sent.
+        """
         late_s = float(self.event.get("late_s") or 0.0)
         duration_s = self.event.get("over") or self.until - self.since
         for name, data in self.event["pairs"].items():
@@ -113,7 +117,10 @@ class _Check:
 
 
 def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
-    """Return the measurements that lie entirely within the time range."""
+    """Return the measurements that lie entirely within the time range.
+
+    ``when`` is a suffix for the labels of their evidence, such as " after the heal".
+    """
     checks = (_Check(event, float(event["from"]), float(event["to"]), when) for event in index.links)
     return [check for check in checks if start <= check.since and check.until <= end]
 
@@ -321,7 +328,10 @@ class LinkMeasurement(Measurement):
             self._last_measured_states.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
-        """Measure the links that these fault occurrences will change, as a baseline."""
+        """Measure the links that these fault occurrences will change, as a baseline.
+
+        ``room_s`` is the time in seconds until the next fault change.
+        """
         pairs: dict[Pair, LinkCondition] = {}
         for occurrence in occurrences:
             for t in future_activations(occurrence, self._run.timeline()):
@@ -351,7 +361,10 @@ class LinkMeasurement(Measurement):
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, occurrence: PlannedOccurrence, total: NetworkModel, t: float) -> list[Pair]:
-        """Choose the node pairs on which to measure the occurrence's effect at ``t``."""
+        """Choose the node pairs on which to measure the occurrence's effect at ``t``.
+
+        ``total`` is the network model with all faults that are active then.
+        """
         effect = own_effect(occurrence, self._run.names, t)
         return chosen_pairs(effect, total, self._run.seed, self._same_host)
 
@@ -388,12 +401,12 @@ class LinkMeasurement(Measurement):
         """Return the time for a second measurement, which detects early removal of the fault.
 
         Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
+        ``expected`` has the pairs' link conditions. The phase ends at the timeline time ``until``, and has
+        ``available_s`` seconds for measurements.
         """
         # With two measurements, each gets only half of the available time.
-        full_time_requests, half_time_requests = (
-            requests(expected, duration_s, self._run.fleet.host_of)
-            for duration_s in (available_s, available_s / 2)
-        )
+        full_time_requests = requests(expected, available_s, self._run.fleet.host_of)
+        half_time_requests = requests(expected, available_s / 2, self._run.fleet.host_of)
         is_probabilistic = any(
             getattr(expected_condition, parameter)
             for expected_condition in expected.values()
@@ -418,7 +431,11 @@ class LinkMeasurement(Measurement):
         available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> None:
-        """Measure an active fault's links. If not all pairs fit, the next phase measures them again."""
+        """Measure an active fault's links. If not all pairs fit, the next phase measures them again.
+
+        ``link_states`` has each pair's expected condition, and whether it is cut. ``without`` has the
+        conditions without the fault.
+        """
         self._last_measured_states[occurrence] = link_states
         conditions = {pair: expected for pair, (expected, _is_cut) in link_states.items()}
         all_pairs_fit = self._measure(occurrence, conditions, available_s, without)

@@ -100,7 +100,8 @@ class NatTraffic:
         """Record a sample. ``is_active`` is false if the partition may have ended before it.
 
         Flows with unknown remote addresses are kept with their counters. Traffic between known addresses only
-        marks its nodes and ports as connected.
+        marks its nodes and ports as connected. ``is_complete`` is false if the sample omits an unreachable
+        host.
         """
         if is_complete:
             self._complete.add(self._sample_count)
@@ -194,7 +195,8 @@ class NatTraffic:
         ):
             return True
         if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's
-            sent, received = ([flow for flow in flows if flow.is_active] for flows in (sent, received))
+            sent = [flow for flow in sent if flow.is_active]
+            received = [flow for flow in received if flow.is_active]
         shared_source_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
         if shared_source_ports - {port}:  # a listening port may be the source port of every peer
             return True

@@ -146,12 +146,12 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     """Compare one pair's measurement with the expected value of one link parameter.
 
     A probability is only checked for consistency. ``ambiguity_reason`` pools all pairs to rule out the
-    alternative.
+    alternative. ``part`` names the parameter, and ``level`` is the confidence level.
     """
     stats = case.stats
     # If only the timing of a measurement is unreliable, packet counts still apply.
     if stats.unreliable_reason and not (stats.counts_valid and part in _COUNTED):
-        return Match(None, stats.unreliable_reason, stats.unreliable_reason)
+        return Match(None, seen=stats.unreliable_reason, why=stats.unreliable_reason)
     if stats.sent < MIN_PACKETS:
         return Match(
             None, f"{stats.sent} packets sent", f"{stats.sent} packets are too few for a measurement"
@@ -169,15 +169,15 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     All pairs must have the same expected value and the same alternative for the link parameter ``part``.
     """
     counts = [_affected_and_total(part, case) for case in cases]
-    count, total = (sum(column) for column in zip(*counts, strict=True))
+    affected_counts, packet_counts = zip(*counts, strict=True)
+    count, total = sum(affected_counts), sum(packet_counts)
     low, high = confidence_interval(count, total, level)
     # The alternative is ruled out if its expected range lies outside the confidence interval.
     alternative_min, alternative_max = _expected_fraction_range(part, cases[0].alternative, cases[0])
     if low > alternative_max or high < alternative_min:
         return ""
-    expected, other = (
-        format_percent(getattr(link, part)) for link in (cases[0].expected, cases[0].alternative)
-    )
+    expected = format_percent(getattr(cases[0].expected, part))
+    other = format_percent(getattr(cases[0].alternative, part))
     return f"{total} packets are too few to distinguish {LABELS.get(part, part)} of {expected} from {other}"
 
 
@@ -278,20 +278,17 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
         return Match(None, _ms(stats.median), "no measurement without the fault to compare with")
     if parameter == "delay_s":
         measured = stats.median - baseline.median
-        expected, alternative = (
-            quantile(link, 0.5) - quantile(case.base_condition, 0.5)
-            for link in (case.expected, case.alternative)
-        )
+        expected = quantile(case.expected, 0.5) - quantile(case.base_condition, 0.5)
+        alternative = quantile(case.alternative, 0.5) - quantile(case.base_condition, 0.5)
         # The second term allows for the sampling error of a median under jitter.
         tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.expected.jitter_s / stats.sent**0.5
     else:
         # Jitter is measured as the spread between the median and the 90th percentile.
         measured = stats.p90 - stats.median - (baseline.p90 - baseline.median)
-        expected, alternative = (
-            _spread(link) - _spread(case.base_condition) for link in (case.expected, case.alternative)
-        )
+        expected = _spread(case.expected) - _spread(case.base_condition)
+        alternative = _spread(case.alternative) - _spread(case.base_condition)
         tolerance_s = max(DELAY_S, JITTER_SHARE * abs(expected))
-    tolerance_s += stats.late_s
+    tolerance_s += stats.late_s  # the scheduling delay of the measurement itself
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
     max_queueing_s = float("inf") if case.expected.rate_bit_s else 0.0
     if parameter == "delay_s":

@@ -145,7 +145,9 @@ def _late_evidence(
 ) -> Evidence | None:
     """Return evidence that the fault took effect too late, or None.
 
-    Termination by a signal other than SIGKILL is exempt, because the program controls its shutdown time.
+    Termination by a signal other than SIGKILL is exempt, because the program controls its shutdown time. Too
+    late means more than ``LATE_S`` after the interval's start. ``event`` is the agent's report that the node
+    was killed or paused; without one, there is no such evidence.
     """
     if event is None:
         return None
@@ -231,7 +233,8 @@ def _was_faulted_again(
 ) -> bool:
     """Check whether a process running at ``t``, e.g. after a respawn, was faulted immediately.
 
-    The agent must have reported it, and the next sample, if any, must agree.
+    The agent must have reported it, and the next sample, if any, must agree. ``samples`` are the node's
+    (time, process state) pairs, and ``allowed`` the states that agree with the fault.
     """
     report = _first_event(index, claim, node, t, t + REAPPLY_S)
     if report is None:
@@ -335,7 +338,10 @@ def _verify_heal(
 
 
 def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
-    """Describe a sample that contradicts the report at ``t`` that a node runs again, if any."""
+    """Describe a sample that contradicts the report at ``t`` that a node runs again, if any.
+
+    ``start`` is the start of the fault. Return an empty string if nothing contradicts the report.
+    """
     sample = first_sample_after(index, node, t)
     if sample is None or index.model_timeline.status(sample.t, node) != "running":
         return ""
@@ -372,7 +378,8 @@ def _restored_early(
 ) -> float | None:
     """Return the scheduled heal time ``due`` if the node ran again by then, otherwise None.
 
-    This happens when an expired lease restores the node before the scheduled heal.
+    This happens when an expired lease restores the node before the scheduled heal. ``start`` is the start of
+    the fault. ``due`` is None if no heal is scheduled.
     """
     sample = None if due is None else first_sample_after(index, node, due)
     if due is None or sample is None or sample.state != "running":

@@ -302,7 +302,11 @@ _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]
 def _verify_heal(
     index: JournalIndex, node: str, kind: str, limit: Any, end: float, evidence: list[Evidence]
 ) -> tuple[bool | None, str]:
-    """Check that a limit was removed as far as the model requires. Return (result, problem)."""
+    """Check that a limit was removed as far as the model requires. Return (result, problem).
+
+    ``kind`` names the limited resource, and ``end`` is the end of the fault. If the node was sampled
+    afterwards, append the deciding observation to ``evidence``.
+    """
     if _limit(index, end + TOLERANCE_S, node, kind) == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
     decision: Evidence | None = None
@@ -407,7 +411,10 @@ def _disk_space_restored(samples: Sequence[UsageSample], limit: bool) -> tuple[b
 def _disk_rate_restored(
     samples: Sequence[UsageSample], limit: int, minimum: float
 ) -> tuple[bool | None, str]:
-    """Check that a disk throughput limit is gone: the disk must be faster than ``minimum`` bytes/s."""
+    """Check that a disk throughput limit is gone: the disk must be faster than ``minimum`` bytes/s.
+
+    ``limit`` is the former limit, in bytes/s. Return (result, observation).
+    """
     limits = [sample["disk_limit"] for sample in samples if "disk_limit" in sample]
     if limits and limits[-1] is not None and limits[-1] <= limit:
         return False, f"limit {format_bytes(limits[-1])}/s"

@@ -111,7 +111,11 @@ class StreamMeasurement(Measurement):
         udp: bool,
         last: bool,
     ) -> None:
-        """Sample the connections across a partition. Journal the traffic after the last sample."""
+        """Sample the connections across a partition. Journal the traffic after the last sample.
+
+        ``traffic`` and ``nat`` accumulate the samples. ``phase_end`` is the journal time at which the active
+        faults change. ``udp`` is whether datagrams count as traffic.
+        """
         if self._is_forgotten(cut):
             return
         response, is_complete = self._request(cut)
@@ -134,7 +138,11 @@ class StreamMeasurement(Measurement):
         self._run.ahead(self._run.timeline() + LATE_SAMPLE_S, partial(self._sample_late, cut, nat, last=last))
 
     def _sample_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
-        """Sample only the flows with unknown addresses: the other connections may carry data again."""
+        """Sample only the flows with unknown addresses: the other connections may carry data again.
+
+        The cut has already ended. Its check for paths through NAT needs two samples: the first schedules the
+        second, and the second (``last``) journals the result.
+        """
         if not cut.needs_nat_check or self._is_forgotten(cut):
             return
         cut.has_late_samples = False  # if the samples fail, the next phase repeats them

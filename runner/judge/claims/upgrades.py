@@ -181,6 +181,8 @@ def _self_reported_versions(
     """Yield evidence from the versions that nodes report themselves, if they do.
 
     A node must report the requested name, or a changed value that is not the name of another version.
+    ``versions`` has each node's requested version, and ``upgraded`` the time from which it ran that version.
+    The fault lasts from ``start`` to ``end``.
     """
     known_versions = {
         str(version) for event in index.lifecycle_events if (version := event.get("version")) is not None
@@ -215,7 +217,10 @@ def _self_reported_versions(
 def _verify_rollback(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the nodes run the version due after the fault. Return (result, time, problem)."""
+    """Check that the nodes run the version due after the fault. Return (result, time, problem).
+
+    ``versions`` has each node's version during the fault, which lasts from ``start`` to ``end``.
+    """
     versions_after = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
     rollback_times: dict[str, float | None] = {}
     for node in nodes:

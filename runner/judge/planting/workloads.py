@@ -129,6 +129,7 @@ def refuse(events: Events, node: str, start: float, end: float, why: str) -> lis
     """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back.
 
     The read-back has two events: ``found`` lists the keys at a node, and ``sought`` each node's outcome.
+    ``why`` is the error that the requests get.
     """
     result: list[Event] = []
     for event in _fail_requests(events, declared(events), [node], (start, end), why):

@@ -51,9 +51,8 @@ class GraphBaselines:
         The baseline also accumulates ``mutual``: the reported graphs in which all peers listed each other.
         """
         baselines = self._memory.graph_baselines
-        degrees, mutual = (
-            (dict(baselines[-1].degrees), baselines[-1].mutual) if baselines else ({}, frozenset())
-        )
+        degrees = dict(baselines[-1].degrees) if baselines else {}
+        mutual = baselines[-1].mutual if baselines else frozenset[str]()
         for kind in {*OBSERVED_GRAPHS, *(name for snapshot in samples for name in snapshot.reported)}:
             sampled_degrees = [
                 by_node for snapshot in samples if (by_node := _degrees(snapshot, kind, nodes)) is not None

@@ -277,7 +277,10 @@ class History(Timeline):
         return tuple(snapshots)
 
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
-        """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
+        """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too.
+
+        Also record when each node's observation was interrupted or resumed.
+        """
         steady_at = self.zero or 0.0
         # Note a lost host or a failed stop or start command (``lost``), which may explain liveness failures.
         host_loss = self._index.outages.excuses(snapshot.t)

@@ -198,7 +198,10 @@ class NodeTracker:
     def replace(self, event: ReplaceEvent) -> None:
         """Suspend a node's startup grace period while Seatrial replaces its container."""
         self._starting[event["node"]] = float(event["t"])
-        (self._replacing.discard if event["done"] else self._replacing.add)(event["node"])
+        if event["done"]:
+            self._replacing.discard(event["node"])
+        else:
+            self._replacing.add(event["node"])
 
     def exited(self, event: ExitedEvent) -> None:
         """Record an exit. An expected exit starts the node's startup grace period."""
@@ -211,7 +214,10 @@ class NodeTracker:
     def unobserved_views(
         self, t: float, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
-        """Return the view of every node at a time without a sample."""
+        """Return the view of every node at a time without a sample.
+
+        ``before`` has the views of the previous sample, whose facts are kept.
+        """
         commanded = self._commanded_status(t)
         return {
             name: NodeView(
@@ -227,7 +233,10 @@ class NodeTracker:
     def apply_sample(
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
-        """Apply a sample, which contains only changes, and return the view of every node."""
+        """Apply a sample, which contains only changes, and return the view of every node.
+
+        ``before`` has the views of the previous sample. New values are also added to the facts' history.
+        """
         t = float(event["t"])
         entries = event.get("nodes") or {}
         is_key_frame = bool(event.get("key"))
@@ -257,9 +266,9 @@ class NodeTracker:
                 view = NodeView(name, answers=None)
             if entry is not None:
                 cache_key = id(view.facts), id(entry)
-                parsed = cache.get(cache_key) or cache.setdefault(
-                    cache_key, ParsedEntry.of(view.facts, entry, key=is_key_frame)
-                )
+                parsed = cache.get(cache_key)
+                if parsed is None:
+                    parsed = cache[cache_key] = ParsedEntry.of(view.facts, entry, key=is_key_frame)
                 if is_quiet and view.answers and self._usual_offsets.get(name, inf) <= parsed.routine_up_to:
                     # Nearly every entry only updates values; this is '_apply_entry' without its calls.
                     changes.append((name, parsed.changed, parsed.points))
@@ -307,7 +316,11 @@ class NodeTracker:
     def _apply_entry(
         self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
     ) -> NodeView:
-        """Return a node's view with its entry applied, and append new values to ``changes``."""
+        """Return a node's view with its entry applied, and append new values to ``changes``.
+
+        Also record the node's responsiveness, errors and observation gaps. A stale response counts as
+        unobserved. ``clocks`` has the clock faults of the recent model states.
+        """
         name, last_answers = old.name, self._responsive.get(old.name)
         # An entry states whether the node responds only when that changes; ``...`` means unchanged.
         answers = last_answers if parsed.answers is ... else parsed.answers

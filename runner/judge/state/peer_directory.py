@@ -30,10 +30,9 @@ def parse_entry(text: str) -> Entry:
     """Split an entry. A bare word may be an ID or a host name, so it is returned as the endpoint."""
     if text.startswith(("/ip", "/dns", "/p2p")):
         endpoint = text.rpartition("/p2p-circuit")[2]  # the part before it describes the relay
-        peer, host = (
-            match[1] if (match := pattern.search(endpoint)) else ""
-            for pattern in (_MULTIADDR_ID, _MULTIADDR_HOST)
-        )
+        id_match, host_match = _MULTIADDR_ID.search(endpoint), _MULTIADDR_HOST.search(endpoint)
+        peer = id_match[1] if id_match else ""
+        host = host_match[1] if host_match else ""
     else:
         authority = re.split(r"[/?]", text.partition("://")[2])[0] if "://" in text else text
         peer, _, endpoint = authority.rpartition("@")

@@ -167,20 +167,19 @@ def _note_inclusion(
     ``earliest`` is stored in ``load.block_absent_ms``, and ``latest`` in ``load.block_seen_ms``.
     """
     # Each column has one time per write, in ms since the workload began. 0 means not yet seen.
-    latest_column, earliest_column = (
-        columns.setdefault(stream.number, array("I"))
-        for columns in (load.block_seen_ms, load.block_absent_ms)
-    )
+    latest_column = load.block_seen_ms.setdefault(stream.number, array("I"))
+    earliest_column = load.block_absent_ms.setdefault(stream.number, array("I"))
     # Pad the columns with zeros, of four bytes each, up to the last of these writes.
     for column in (latest_column, earliest_column):
         column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
-    latest_ms, earliest_ms = (max(1, round((t - load.started_at) * 1000)) for t in (latest, earliest))
+    latest_ms = max(1, round((latest - load.started_at) * 1000))
+    earliest_ms = max(1, round((earliest - load.started_at) * 1000))
     writes = slice(numbers.start, numbers.stop)
     # Overwrite the whole range at once if it is all unseen or all seen later; otherwise go write by write.
     if not any(latest_column[writes]) or min(latest_column[writes]) > latest_ms:
-        latest_column[writes], earliest_column[writes] = (
-            array("I", [ms]) * len(numbers) for ms in (latest_ms, earliest_ms)
-        )
+        latest_times = array("I", [latest_ms]) * len(numbers)
+        earliest_times = array("I", [earliest_ms]) * len(numbers)
+        latest_column[writes], earliest_column[writes] = latest_times, earliest_times
     elif not all(latest_column[writes]) or max(latest_column[writes]) > latest_ms:
         for number in numbers:
             was_seen_earlier = 0 < latest_column[number] <= latest_ms
@@ -189,7 +188,11 @@ def _note_inclusion(
 
 
 def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:
-    """Record the end of the final read-back, and the nodes at which it was complete."""
+    """Record the end of the final read-back, and the nodes at which it was complete.
+
+    ``line`` is the history of commanded network states. The event maps each node to True if its read-back was
+    complete; a string is the error at that node.
+    """
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)

@@ -36,7 +36,11 @@ _code_by_latency = Codes()
 
 
 def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
-    """Register the workload that a ``workload`` event announces."""
+    """Register the workload that a ``workload`` event announces.
+
+    In the event, ``walks`` means that writes are read back by scanning blocks, and ``counts`` that the
+    read-back can detect duplicates.
+    """
     started_at, interval_s = float(event["at"]), float(event["every"])
     streams = {
         node: Stream(node, int(number), started_at + float(offset_s), interval_s, last_report_at=started_at)

@@ -452,7 +452,10 @@ class Fleet:
             self._on_event(beat)
 
     def _handle_link_event(self, host: str, event: Mapping[str, Any]) -> dict[str, Any]:
-        """Record a host's disconnect, reconnect or permanent loss, and return the event to emit."""
+        """Record a host's disconnect, reconnect or permanent loss, and return the event to emit.
+
+        Also emit the fault changes that are now confirmed, and resend the peer addresses after a reconnect.
+        """
         tagged = {"host": host, **event}
         if event["event"] == "gone":
             self._unreachable.add(host)

@@ -145,6 +145,8 @@ class Relay:
         """Open a pipe and perform the handshake; return False if it breaks or times out.
 
         Raises LinkError if the agent rejects the run or was replaced, and OSError if no pipe can be opened.
+        The handshake's timeout is ``within_s``, or the pipe's own if that is longer. On success, the pipe
+        becomes the current connection.
         """
         pipe = self._connect()
         link = AgentLink(pipe.read_fd, pipe.write_fd, lambda event: self._handle_event(pipe, event))

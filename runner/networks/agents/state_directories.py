@@ -166,7 +166,10 @@ def run_keeping_down(way: str, what: str) -> str:
 
 
 def heal(folder: Path, within: Path | None = None) -> HealResult:
-    """Apply a directory's undo records, or report the holder if a live agent has locked it."""
+    """Apply a directory's undo records, or report the holder if a live agent has locked it.
+
+    With ``within``, heal only for the runs in that folder.
+    """
     return run_heal_command(
         [sys.executable, "-E", "-s", str(AGENT), *heal_arguments(str(folder), within)], folder
     )

@@ -125,7 +125,10 @@ class ComposeBackend(Backend):
         self._tasks, self._is_deployed = compose_model.tasks(self._merged), True
 
     def _start_all_but(self, late_services: set[str], meanwhile: Meanwhile) -> None:
-        """Start all services except the late ones, whose containers are only created. Raises NetworkError."""
+        """Start all services except the late ones, whose containers are only created. Raises NetworkError.
+
+        Late services belong to nodes that wait for a later step, or to their sidecars.
+        """
         try:
             if late_services:
                 self._project.up("--no-start", meanwhile=meanwhile)

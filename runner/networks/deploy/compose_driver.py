@@ -42,8 +42,9 @@ class ComposeDriver(DockerDriver):
         self._starter = starter
         self._progress = threading.Condition()
         self._starts = 0
+        """The number of starts in progress."""
         self._last_start = float("-inf")
-        """The number of starts in progress, and when the last one ended."""
+        """The monotonic time at which the last start ended."""
         self._is_closing = False
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:

@@ -85,7 +85,8 @@ class ExitRecorder:
         try:
             event = json.loads(line)
             labels = event["Actor"]["Attributes"]
-            container, action, at_ns = key = event["Actor"]["ID"], event["Action"], event["timeNano"]
+            container, action, at_ns = event["Actor"]["ID"], event["Action"], event["timeNano"]
+            key = container, action, at_ns
         except (ValueError, LookupError, TypeError):
             return
         with self._changed:
@@ -147,7 +148,8 @@ class ExitRecorder:
     ) -> None:
         """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains.
 
-        ``is_cut_short`` means that the run was aborted before pending health checks could pass.
+        ``is_cut_short`` means that the run was aborted before pending health checks could pass. ``within_s``
+        limits each wait for Docker events that are still on their way.
         """
         self.audit(containers, within_s=within_s)
         for container in containers:

@@ -181,7 +181,11 @@ class GrpcTranslator:
         return True
 
     def _load_types_in_background(self, key: str, polled: _Polled, received: str) -> None:
-        """Start a thread that loads a query's protobuf types, unless one is running."""
+        """Start a thread that loads a query's protobuf types, unless one is running.
+
+        ``key`` identifies the query. ``received`` is a serialized response whose types are loaded too, or
+        empty.
+        """
         if polled.is_loading:
             return
         polled.is_loading = True

@@ -96,7 +96,7 @@ class NamespaceBackend(Backend):
             self._namespace, self.network.groups, report, meanwhile, may_fail=self.deploy.allows_failure
         )
         checked_objects = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
-        # A readiness probe may need the set-up steps or the late nodes.
+        # Await readiness only if no probe can depend on set-up steps or on nodes that a later step starts.
         rollout.wait_for_nodes(
             ready=not self.network.setup and not any(group.waits for group in self.network.groups)
         )
@@ -264,7 +264,7 @@ class NamespaceBackend(Backend):
     def _pull(self, checked_objects: Sequence[Json], rollout: Rollout) -> dict[str, str]:
         """Pull the images that nodes start later, so that a missing one fails before the first fault.
 
-        Those are the images of late nodes and of upgrades. Return image → digest.
+        Those are the images of upgrades, and of late nodes, which wait for a step. Return image → digest.
         """
         digests: dict[str, str] = {}
         for group in self.network.groups:
@@ -272,10 +272,9 @@ class NamespaceBackend(Backend):
                 continue
             for workload in workloads.of_group(group, workloads.workloads_of(checked_objects)):
                 container = workloads.node_container(group, workload.template)
-                for image in (
-                    container["image"].removesuffix(HELD),
-                    *map(self.expand, group.images.values()),
-                ):
+                # The suffix ``HELD`` on an image keeps its pod from starting.
+                initial_image = container["image"].removesuffix(HELD)
+                for image in (initial_image, *map(self.expand, group.images.values())):
                     digests[image] = digests.get(image) or rollout.pull(image, workload.template, container)
         return digests
 
