@@ -123,6 +123,7 @@ def main() -> None:
         _print_error(_USAGE)
         sys.exit(USAGE)
     state = options.get("--state")
+    # The other commands require ``--state``, so the test for None only narrows the type.
     if command == "lab" or state is None:
         sys.exit(_lab(state))
     if command == "attach":

@@ -151,6 +151,8 @@ class Clocks:
         """Apply one node's skew condition, or restore its clock if the condition is None.
 
         ``realtime_ahead_ns`` is CLOCK_REALTIME - CLOCK_MONOTONIC. ``done`` receives an error message or None.
+        An undo record is written before the clock is skewed, and discarded once the clock is restored. The
+        tracer's result is emitted as a ``clock`` event.
         """
         try:
             formula = compile_skew(condition, realtime_ahead_ns) if condition else None
@@ -195,10 +197,10 @@ class Clocks:
         """Return the clock tracer call that sets or restores a node's clock."""
         assert self._tracer
         # The tracer finds a node's processes by its network namespace's inode, or by pid if that is shared.
-        name_and_inode, pids = (node.name, node.location.inode), self.pids_of(node)
+        name, inode, pids = node.name, node.location.inode, self.pids_of(node)
         if formula is None:
-            return partial(self._restore, self._tracer, *name_and_inode, pids)
-        return partial(self._tracer.set, *name_and_inode, dict(formula), pids)
+            return partial(self._restore, self._tracer, name, inode, pids)
+        return partial(self._tracer.set, name, inode, dict(formula), pids)
 
     def follow(self, node: Node, done: Callable[[], None]) -> None:
         """Apply a node's active skew to its new processes, then call ``done``."""

@@ -51,7 +51,7 @@ class DiskWiper:
             )
 
     def wipe(self, node: Node) -> None:
-        """Empty a node's data directory.
+        """Empty a node's data directory, and emit ``wiped`` with whether all its data is gone.
 
         Its declared ``files`` are restored immediately, and the output of set-up at its next start.
         """
@@ -87,7 +87,9 @@ class DiskWiper:
             return False, f"{remaining[0]} is still in its data folder"
         # An empty folder proves the loss only if the node keeps its data there.
         removed = f"{file_count or 'none'} {'was' if file_count == 1 else 'were'} left to remove"
-        return misplaced_data(node) or (True, f"of the files that it wrote in {data_folder}, {removed}")
+        if misplaced_outcome := misplaced_data(node):
+            return misplaced_outcome
+        return True, f"of the files that it wrote in {data_folder}, {removed}"
 
 
 def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
@@ -97,6 +99,7 @@ def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
     reason) if it has never written to the folder, so that the effect is unknown. Otherwise returns None.
     """
     data_folder = node.spec.data
+    # Remember any write permanently, because a wipe removes the files that show it.
     node.has_written_data = node.has_written_data or any(
         file not in node.provided_files for file in _list_files(data_folder)
     )

@@ -60,7 +60,10 @@ class TracedNode:
         for pid, target in self.processes.items():
             # ``target`` is None for a process that cannot be patched.
             with contextlib.suppress(ProcessGone, Refusal):  # after an exec, it is patched again anyway
-                if self.skew and target and not (target.patched() and target.has_jumps()):
+                if not self.skew or not target:
+                    continue
+                is_patch_intact = target.patched() and target.has_jumps()
+                if not is_patch_intact:
                     pids.append(pid)
         return pids
 
@@ -167,7 +170,11 @@ class TracedNode:
     # -- patching
 
     def _apply_skew(self, pid: int, *, only_thread_stopped: bool = False) -> None:
-        """Apply the skew to a traced process. Raises Refusal or ProcessGone."""
+        """Apply the skew to a traced process, and record the outcome in ``processes`` and ``refused``.
+
+        ``only_thread_stopped`` means that the process has one thread, which is already stopped after a fork
+        or exec. Raises Refusal, or ProcessGone after forgetting the process.
+        """
         assert self.skew is not None
         target = self.processes.get(pid)
         try:
@@ -198,8 +205,8 @@ class TracedNode:
     def _install(self, pid: int, target: Target, skew: Line, only_thread_stopped: bool) -> None:
         """Write the skew parameters, and the injected code and entry jumps where they are missing.
 
-        ``only_thread_stopped`` means that the jumps can be written without stopping threads. Raises Refusal
-        or ProcessGone.
+        ``only_thread_stopped`` means that the process's only thread is already stopped after a fork or exec,
+        so the jumps can be written at once. Raises Refusal or ProcessGone.
         """
         if target.patched():
             target.update(skew)
@@ -244,7 +251,9 @@ class TracedNode:
     def _remove_patch(self, pid: int, target: Target, *, only_thread_stopped: bool = False) -> None:
         """Remove the entry jumps, then erase the injected code once each thread has been seen outside it.
 
-        Without the jumps, no thread can enter the injected code again.
+        Without the jumps, no thread can enter the injected code again. ``only_thread_stopped`` means that the
+        process's only thread is stopped after a fork or exec, so no thread is checked. Raises Refusal if a
+        thread never leaves the injected code.
         """
         extent, vdso_size = target.extent(), len(patch_plan().image)
 

@@ -114,7 +114,8 @@ class TracerService:
         namespace_inode = _namespace(pid)
         # Learn the node's network namespace from the process, unless it is the tracer's own namespace.
         if not node_state.inode:
-            node_state.inode = namespace_inode if namespace_inode != self._own_namespace else 0
+            is_tracer_namespace = namespace_inode == self._own_namespace
+            node_state.inode = 0 if is_tracer_namespace else namespace_inode
         traced_node, tracer = self._traced_node(node_state, line)
         problems = tracer.call(partial(_for_each_pid, [pid], traced_node.attach))
         if pid not in traced_node.processes and not problems:
@@ -122,7 +123,11 @@ class TracerService:
         return self._build_reply(traced_node, line, problems, only=pid)
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
-        """Measure the current clock offset of each process of the node."""
+        """Measure the current clock offset of each process of the node.
+
+        The processes are the traced ones, plus ``pids`` or else those in the network namespace ``inode``. A
+        ``pids`` of None and an ``inode`` of 0 default to the values last set for the node.
+        """
         tracked = self._nodes.get(node, ClockedNode())
         traced_node = tracked.traced_node
         selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
@@ -248,8 +253,8 @@ class TracerService:
         for pid in pids:
             row = self._measure(pid, skew)
             for _ in range(min(_RETRIES_PER_PROCESS, total_retries_left)):
-                has_wrong_offset = row and skew and not offset_matches(row)
-                if not has_wrong_offset:
+                # No retry is needed if the process has exited, no skew is expected, or the offset is right.
+                if not row or not skew or offset_matches(row):
                     break
                 total_retries_left -= 1
                 time.sleep(_RETRY_DELAY_S)

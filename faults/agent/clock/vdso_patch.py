@@ -73,7 +73,7 @@ def patch_plan() -> PatchPlan:
         )
         relocated_offsets.update(hook.relocated_boundaries)
         blob[trampoline : trampoline + len(hook.trampoline)] = hook.trampoline
-        blob[stub : stub + len(hook.first)] = hook.first
+        blob[stub : stub + len(hook.first)] = hook.first  # the stub's new first bytes, if it needs any
         patches.append(hook.patch)
         # Store the overwritten word in the blob, so that any tracer can undo the patch.
         _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, hook.patch.at, 0, hook.patch.original)

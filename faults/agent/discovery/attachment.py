@@ -41,8 +41,9 @@ class AttachedNodes:
         described: Sequence[Mapping[str, Any]],
         claim: Callable[[Iterable[NodeLocation]], None] | None = None,
     ) -> list[Node]:
-        """Discover and register these nodes without modifying them. ``claim`` may veto by raising.
+        """Discover and register these nodes without modifying them.
 
+        ``claim`` receives the locations of all nodes, old and new, and may veto the attachment by raising.
         Raises NodesMissing, ValueError, KeyError or OSError, in which case no node is attached.
         """
         new_nodes: list[Node] = []
@@ -78,7 +79,7 @@ class AttachedNodes:
         return [_location(node) for node in self._nodes.all.values() if node.location.is_discovered]
 
     def in_host_namespace(self, place: NodeLocation) -> bool:
-        """Return whether a node is in the agent's or host's network namespace, which outlives it."""
+        """Return whether a node is in the agent's or host's network namespace, which outlives the node."""
         return place.inode in self._host_namespaces
 
     def rediscover(self, place: NodeLocation) -> FoundProcesses | None:
@@ -125,9 +126,13 @@ class AttachedNodes:
             nodes_per_namespace[location.inode] = nodes_per_namespace.get(location.inode, 0) + 1
         changed = False
         for location in locations:
+            if location.has_no_namespace:
+                location.shared = False
+                continue
             shared = location.inode in self._host_namespaces or nodes_per_namespace[location.inode] > 1
-            changed = changed or (shared != location.shared and not location.has_no_namespace)
-            location.shared = shared and not location.has_no_namespace
+            if shared != location.shared:
+                changed = True
+            location.shared = shared
         return changed
 
     def _parse_node(self, raw: Mapping[str, Any], taken_names: set[str]) -> Node:

@@ -157,7 +157,7 @@ class NodeLocation:
         Returns None if the node is absent. ``foreign`` has the processes that never belong to a node. Raises
         ValueError as ``find`` does.
         """
-        if self.is_discovery_suspended:
+        if self.is_discovery_suspended:  # the node was removed, and has no replacement yet
             return None
         running_main = self._running_main(foreign)
         discovery_method = self.what.way

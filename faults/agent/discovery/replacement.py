@@ -65,6 +65,7 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
 def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
     """Return the function that asks the runner for the node's next start, if the runner performs it."""
     # The runner performs either all starts, or only the first start of each new container.
+    # ``is_new`` marks a replacement container that has not completed a start yet.
     if node.spec.runner_starts == "all" or (node.spec.runner_starts and node.is_new):
         return partial(emit, "start_due", node=node.name)
     return None
@@ -75,6 +76,7 @@ def finish_start(node: Node, error: str | None) -> bool:
 
     Returns whether a fault interrupted the start. Raises ValueError if the runner was not asked to start it.
     """
+    # ``delegated`` is the callback that awaits the runner's result.
     on_finished, node.delegated = node.delegated, None
     if on_finished is None:
         raise ValueError(f"{node.name} is not being started")

@@ -95,7 +95,8 @@ def run_restart_command(
         """Queue the restart command and return True, or return False to poll the state again.
 
         A running or restarting node is left to its restart policy until the deadline, because the command
-        would kill the policy's instance.
+        would kill the policy's instance. Also set ``node.is_counter_lost`` if the command may erase the
+        supervisor's evidence of a failed start.
         """
         nonlocal state_before_start, exit_count
         is_active = state.status in ("running", "restarting")
@@ -104,6 +105,7 @@ def run_restart_command(
         state_before_start, exit_count = state, node.exit_count
         # The command resets the supervisor's restart counter, which may have shown a failed start.
         if node.restart_offset is not None and is_active:
+            # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen.
             expected_restarts = node.restart_offset + exit_count
             has_failed = (state.restarts or 0) > expected_restarts
             node.is_counter_lost = has_failed or state.status == "running"
@@ -163,7 +165,10 @@ def read_state(
     received: Callable[[SupervisorState], None],
     is_wanted: Callable[[], bool] = lambda: True,
 ) -> None:
-    """Queue the node's ``state`` command, and pass its result to ``received``."""
+    """Queue the host command that queries the node's supervisor, and pass the parsed state to ``received``.
+
+    The command is skipped, without a callback, if ``is_wanted()`` is false when its turn comes.
+    """
     output = [""]  # a successful command appends its last line; a failure gives an empty state
     command = QueuedCommand(
         argv=node.spec.state,

@@ -82,7 +82,9 @@ class NodeTracker:
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
         """Give nodes new discovery descriptions (None: no replacement yet).
 
-        Their previous processes and namespaces are restored and released.
+        A description is a discovery method and its argument. The nodes' previous processes and namespaces are
+        restored and released. All nodes are then polled, and those that have lost their namespace are
+        reported as gone.
         """
         released = []
         for name, description in wanted.items():
@@ -286,10 +288,12 @@ class NodeTracker:
                 node.restart_record.capture_identity(main)
 
     def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
-        """Detect that a supervisor has restarted a killed node, and record its delay in ``supervisor_s``.
+        """Detect that a supervisor has restarted a killed node, and update ``node.supervisor_s``.
 
-        ``new_members`` are the node's externally started processes, and ``members`` all its processes. If the
-        agent has restarted the node too, the agent's instance is killed.
+        If the node is down or has exited, the supervisor's measured restart delay is stored. If the agent has
+        restarted the node too, the constant ``_SLOW_SUPERVISOR_S`` is stored instead, and the agent's
+        instance is killed. ``new_members`` are the node's externally started processes, and ``members`` all
+        its processes.
         """
         # This concerns only nodes that the agent starts itself (``forked``).
         if not new_members or not node.forked:
@@ -311,7 +315,7 @@ class NodeTracker:
             ]
             for own_pid in agent_instance_pids:
                 node.is_exit_expected = True
-                node.released_at = now()
+                node.released_at = now()  # so that the exit does not count as a crash
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(own_pid, signal.SIGKILL)
 
@@ -320,7 +324,8 @@ class NodeTracker:
     ) -> None:
         """Apply the active faults to new processes or namespaces, then emit a ``place`` event.
 
-        If the node ``is_faulted``, the time until its faults are reapplied counts as leaked.
+        ``moved`` means that the node's namespace or addresses have changed, and ``reason`` describes the
+        change in the event. If the node ``is_faulted``, the event also reports how long it ran unfaulted.
         """
         polled_at = self._checked_at.get(node.name)
         start_times = [start_time(member) for member in new_members]

@@ -130,7 +130,7 @@ class Daemon:
         self._holder = {"run": run, "owner": owner, "since": utc_timestamp()}
         self._status_fd = tell
         self._claimed_nodes: Sequence[Row] = ()
-        self._watchdog = watchdog.start(folder, run)  # (pid, pidfd)
+        self._watchdog = watchdog.start(folder, run)  # the watchdog process's (pid, pidfd)
         self._undo = UndoLog(folder.path)
         self._failed_undo_records = watchdog.undo_open(folder, self._undo, by="agent", within=_UNDO_WITHIN_S)
         tracer, tracer_error = start_clock_tracer()
@@ -180,6 +180,7 @@ class Daemon:
         """Return the owning run and the status of its client, faults and lease."""
         # The daemon stays until its lease has expired, and for ``_RECONNECT_S`` after its client has gone.
         idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _RECONNECT_S - now()
+        # ``_holder`` names the run and its owner. ``holds`` reports whether any fault is active.
         return {
             **self._holder,
             "pid": os.getpid(),

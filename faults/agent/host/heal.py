@@ -133,7 +133,10 @@ def _query_status(folder: StateFolder) -> dict[str, Any] | None:
 
 
 def _terminate(holder: Mapping[str, Any]) -> None:
-    """Send SIGTERM and SIGCONT so that a daemon heals and exits; use SIGKILL after a timeout."""
+    """Send SIGTERM so that a daemon heals and exits; use SIGKILL after a timeout.
+
+    ``holder`` has the daemon's pid and start time. SIGCONT follows SIGTERM, in case the daemon is stopped.
+    """
     pid = int(holder["pid"])
     try:
         pidfd = syscalls.pidfd_open(pid)

@@ -43,6 +43,7 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
     from faults.agent.host import daemon  # imported lazily to keep reconnects fast
 
     # ``daemon.start`` returns "up", "held" (another process has locked the folder) or an error message.
+    started, locked_by_other = daemon.UP.decode().strip(), daemon.HELD.decode().strip()
     start_status = ""
     while True:
         sock = connect(folder)
@@ -54,12 +55,12 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
         if folder.removed:  # by a daemon that just ended
             folder = StateFolder(folder.name)
         start_status = daemon.start(folder, run, owner)
-        if start_status == daemon.UP.decode().strip():
+        if start_status == started:
             continue
-        if start_status != daemon.HELD.decode().strip():
+        if start_status != locked_by_other:
             break
         time.sleep(_RETRY_DELAY_S)
-    holder = folder.holder() if start_status == daemon.HELD.decode().strip() else None
+    holder = folder.holder() if start_status == locked_by_other else None
     if holder:
         start_status = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
     raise RelayError(f"the agent did not start: {start_status}; its log is {folder.name}/{LOG}")

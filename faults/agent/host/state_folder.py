@@ -194,7 +194,7 @@ class Lock:
             self._folder.write(LOCK, [row])
 
     def release(self) -> None:
-        """Release the lock, and remove the folder if it contains nothing else."""
+        """Release the lock, delete an empty daemon log, and remove the folder if nothing else remains."""
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 if not os.path.getsize(self._folder.file(LOG)):

@@ -50,8 +50,8 @@ def lost_time(
 ) -> tuple[float, str] | None:
     """Return the seconds that the nodes lost between two readings and the cause; None without a stall.
 
-    ``late_s`` is the monitor process's own lateness, and ``capacity`` the number of usable cores. The
-    readings cover a sample of the ``node_count`` running nodes.
+    ``late_s`` is how long after its due time the monitor process's own timer fired, and ``capacity`` the
+    number of usable cores. The readings cover a sample of the ``node_count`` running nodes.
     """
     elapsed_s = after.at - before.at
     host_delays = HostDelays(*(later - earlier for earlier, later in zip(before.host, after.host)))
@@ -176,9 +176,9 @@ class HostStallDetector:
     ) -> None:
         """Emit a ``host_stall`` event if the nodes lost time between two readings of the kernel's counters.
 
-        ``frozen_since`` is the last tick before a freeze, if any, and ``late_s`` the timer's lateness. The
-        event covers the whole period, or only the freeze if the counters alone show less lost time than
-        ``late_s``. A ``stall`` is (seconds lost, cause).
+        ``frozen_since`` is the time of the last tick before a freeze, if any, and ``late_s`` how long after
+        its due time this tick ran. The event covers the whole period, or only the freeze if the counters
+        alone show less lost time than ``late_s``. A ``stall`` is (seconds lost, cause).
         """
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
         start, stall = before.at, measure(before, late_s=0.0)

@@ -74,9 +74,8 @@ class KernelDelays:
     def host(self) -> HostDelays:
         """Read the counters of the host and of the agent's own cgroups."""
         throttled_s = max(map(self._throttled_s, self._own_cgroups), default=0.0)  # summed over the CPUs
-        io_s, memory_s = (
-            _pressure_s(self._files.read(f"/proc/pressure/{resource}")) for resource in ("io", "memory")
-        )
+        io_s = _pressure_s(self._files.read("/proc/pressure/io"))
+        memory_s = _pressure_s(self._files.read("/proc/pressure/memory"))
         return HostDelays(throttled_s / self._cpus, _steal_s(self._files.read("/proc/stat")), io_s, memory_s)
 
     def node(self, pids: Iterable[int]) -> NodeDelays:

@@ -296,7 +296,9 @@ class RoundObserver:
         """Return the callback that stores a query's outcome and counts it as a part of this round."""
 
         def record_outcome(outcome: QueryResult) -> None:
-            target.exchange, target.outcome, target.outcome_sent = None, outcome, target.sent
+            target.exchange = None  # the query is no longer in flight
+            target.outcome = outcome
+            target.outcome_sent = target.sent  # the start of the round in which the query was sent
             # A refused connection cost the node no work, and the node may be back long before the query's
             # next due time. So the query becomes due again at once.
             if outcome.why == "refused":
@@ -313,7 +315,10 @@ class RoundObserver:
                 self._close(round_id)
 
     def _close(self, round_id: int) -> None:
-        """End a round and emit its sample. Under backpressure, keep the responses for a later sample."""
+        """End a round: time out its overdue queries, and emit its sample.
+
+        Under backpressure, no sample is emitted, and the responses are kept for a later one.
+        """
         config = self._config
         if round_id != self._round or config is None:
             return

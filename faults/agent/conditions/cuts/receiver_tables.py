@@ -149,7 +149,9 @@ class ReceiverPartitions:
         Because this is a new request, modified or missing tables are reinstalled first. If some namespaces
         fail, the rest are still updated and OSError lists the failures.
         """
-        if prepared.view != self._locations_version:  # a node has moved since the sets were prepared
+        # ``view`` is the version of the node locations from which the sets were computed.
+        has_node_moved = prepared.view != self._locations_version
+        if has_node_moved:
             prepared = self.prepare(prepared.wanted, self._locations, now)
         self._installed = prepared
         problems = []
@@ -218,6 +220,7 @@ class ReceiverPartitions:
 
         Cheap unless another process has changed the ruleset.
         """
+        # ``alive`` means that a lease has been granted, so each table must also have its lease element.
         problems = [
             table.check(alive=bool(self._lease_expiry))
             for inode, table in self._tables.items()

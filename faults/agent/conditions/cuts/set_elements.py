@@ -62,6 +62,7 @@ def _add_full_cuts(
         )
         for name in blocks[to_block]:
             location = locations[name]
+            # A block may be cut from itself, but a node is never its own sender.
             other_senders = [locations[sender] for sender in sender_names if sender != name]
             if not other_senders or location.has_no_namespace:
                 continue

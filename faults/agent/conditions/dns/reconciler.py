@@ -157,7 +157,10 @@ class DnsReconciler:
         return table is not None and table.check(alive=False) is not None
 
     def _reconcile(self, name: str) -> list[str]:
-        """Reconcile a node's table with the desired state and return any problems."""
+        """Install, replace or remove a node's DNS failure table as desired, and return any problems.
+
+        Responses that the old rules have dropped are reported first, because the change erases that evidence.
+        """
         node, hosts = self._nodes[name], self._desired.get(name)
         table = self._tables.get(name)
         self._report_drops(name)
@@ -195,7 +198,7 @@ class DnsReconciler:
         """Do nothing: DNS failures do not depend on peer addresses."""
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
-        """Report missing or modified tables, by node."""
+        """Report missing or modified tables, by node. Also emit ``dns_dropped`` for a table's first drop."""
         self._now = now
         drift: dict[str | None, str] = {}
         for name, table in self._tables.items():
@@ -227,7 +230,8 @@ class DnsReconciler:
     def capabilities(self) -> Mapping[str, Any]:
         """Report whether this host supports DNS failures."""
         # works() returns the reason for a failure, or None.
-        return {"dns": works() or True}
+        unsupported_reason = works()
+        return {"dns": unsupported_reason or True}
 
     def close(self) -> None:
         """Remove the nftables tables that cause DNS failures."""

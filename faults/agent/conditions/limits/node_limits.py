@@ -107,12 +107,11 @@ class NodeLimits:
         problems = []
         previous, self.wanted = self.wanted, wanted
         for resource in RESOURCES:
+            is_limited, was_limited = resource in wanted, resource in previous
             try:
-                if resource in wanted and (
-                    resource not in previous or wanted[resource] != previous[resource]
-                ):
+                if is_limited and (not was_limited or wanted[resource] != previous[resource]):
                     self._limit(resource, pids)
-                elif resource in previous and resource not in wanted:
+                elif was_limited and not is_limited:
                     self._lift(resource)
             except (CgroupError, OSError) as problem:
                 problems.append(f"{self.name}: {problem}")
@@ -152,7 +151,10 @@ class NodeLimits:
         return problems
 
     def _limit(self, resource: str, pids: Pids) -> None:
-        """Move the node's processes into the cgroups that a resource needs, and set its limit."""
+        """Move the node's processes into the cgroups that a resource needs, and set its limit.
+
+        For memory, the largest processes are killed first if the node already exceeds the limit.
+        """
         if not pids() and not self._groups:
             return  # the limits are applied when the node starts
         # ``ACCOUNT`` (cpuacct) only measures CPU time, so it is optional and need not be enabled.
@@ -363,7 +365,10 @@ class NodeLimits:
     # --- lifting limits
 
     def _lift(self, resource: str) -> None:
-        """Remove the limit on one resource. The processes stay in the cgroup."""
+        """Remove the limit on one resource. The processes stay in the cgroup.
+
+        For disk bandwidth, also undo the data folder's ``sync`` remount, and discard its undo record.
+        """
         main_controller = RESOURCES[resource][0]
         group = self.group(main_controller)
         self._written_values.pop(resource, None)

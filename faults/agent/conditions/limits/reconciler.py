@@ -109,7 +109,8 @@ class LimitsReconciler:
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Apply the resource limits in ``prepared`` (by node), and lift all others.
 
-        Calls ``done`` when the disks are full and unused cgroups have been removed.
+        ``prepared`` is the validated form of ``wanted``. Calls ``done`` with any errors when the disks are
+        full and unused cgroups have been removed. Also starts the periodic check for new processes.
         """
         previous, self._desired = self._desired, dict(prepared)
         problems: list[str] = []

@@ -91,8 +91,10 @@ class WriteProbe:
         timed_out = self._timer is None
         is_still_writing = not error and len(times) < 2
         if self._timed_bytes and is_still_writing and timed_out:
-            size, since = (self._timed_bytes, times[0]) if times else (self._untimed_bytes, self._started_at)
-            max_speed = _speed(size, since, now())
+            if times:  # the untimed part has finished, so the timed write is the one in progress
+                max_speed = _speed(self._timed_bytes, times[0], now())
+            else:
+                max_speed = _speed(self._untimed_bytes, self._started_at, now())
         self._done(
             {
                 "free": self._free_bytes,

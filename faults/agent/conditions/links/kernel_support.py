@@ -96,6 +96,7 @@ def _probe_all() -> ShapingSupport:
             queue_kind = kind
             break
     netem_error, htb_error = _probe_error(_probe_netem), _probe_error(_probe_htb)
+    # ``mixes`` is whether a duplicating netem may share an interface with another netem.
     return ShapingSupport(
         netem_error,
         htb_error,

@@ -69,7 +69,7 @@ class QdiscTrees:
         for qdisc in netlink.list_qdiscs(self._netlink):
             # The kernel's default root qdisc has handle 0. ``link`` is an interface index.
             is_foreign = (
-                qdisc.parent == netlink.TC_ROOT and qdisc.handle and qdisc.link not in self._installed
+                qdisc.parent == netlink.TC_ROOT and qdisc.handle != 0 and qdisc.link not in self._installed
             )
             if qdisc.link in links and is_foreign:
                 hint = "left by an earlier run; `seatrial heal` removes it" if qdisc.handle == ROOT else ""
@@ -204,6 +204,7 @@ def delete_root(socket_: Netlink, link: int) -> str | None:
     Returns an error message if a foreign qdisc has the same handle, otherwise None.
     """
     for qdisc in netlink.list_qdiscs(socket_, link):
+        # ``ROOT`` is the handle that Seatrial gives its own root qdiscs.
         if qdisc.parent == netlink.TC_ROOT and qdisc.handle == ROOT:
             if qdisc.kind != "htb":
                 return f"interface {link} has a qdisc ({qdisc.kind} {MAJOR:x}:) that Seatrial did not create"

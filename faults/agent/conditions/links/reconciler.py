@@ -166,8 +166,11 @@ class LinksReconciler:
         """
         if self._interfaces.central:
             return links.names[:1]
-        used = {from_block if self._uses_netem else to_block for from_block, to_block, _ in links.shaped}
-        return [name for block in sorted(used) for name in links.blocks[block] if name in self._nodes]
+        # A block is a group of nodes, and ``links.shaped`` holds (sender block, receiver block, impairment).
+        shaping_blocks = {sender if self._uses_netem else receiver for sender, receiver, _ in links.shaped}
+        return [
+            name for block in sorted(shaping_blocks) for name in links.blocks[block] if name in self._nodes
+        ]
 
     # --- applying a change
 
@@ -192,8 +195,9 @@ class LinksReconciler:
 
     def _apply(self, done: Done, *, rebuild: bool) -> None:
         """Start applying the desired impairments. ``rebuild`` also rewrites layouts that are unchanged."""
-        for _ in self._current_change or ():  # finish any change in progress without yielding to the loop
-            pass
+        if self._current_change is not None:
+            for _ in self._current_change:  # run its remaining steps without yielding to the event loop
+                pass
         self._current_change = self._change_steps(done, rebuild)
         self._continue(self._current_change)
 
@@ -210,7 +214,8 @@ class LinksReconciler:
     def _change_steps(self, done: Done, rebuild: bool) -> Iterator[None]:
         """Apply the desired impairments to every namespace, yielding between steps.
 
-        Classes that are no longer needed are left to drain. ``done`` receives the error messages.
+        Traffic classes that are no longer needed are left to drain. ``done`` receives the error messages.
+        ``rebuild`` also rewrites the namespaces whose layout (the map from addresses to classes) is the same.
         """
         problems: list[str] = []
         previous_numbers, self._class_numbers = self._class_numbers, {}

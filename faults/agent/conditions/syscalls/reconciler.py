@@ -192,7 +192,11 @@ class SyscallReconciler:
         call.reply()
 
     def _crash(self, node: Node, rule: _Rule, point: str, **details: str) -> None:
-        """Pause or kill the node, with a power loss if the rule says so, and report the crash point."""
+        """Pause the node, or kill and restart it (with a power loss if the rule says so), and report that.
+
+        ``point`` describes where the rule matched, such as "before fsync call 3, on wal". ``details`` are
+        further fields of the event.
+        """
         if rule.do == POWER_LOSS:
             self._nodes.disks.record_outside_writes([node])
             self._nodes.storage.request(node, [{"do": POWER_LOSS}])

@@ -121,10 +121,10 @@ class NodeTraffic:
         remote_nodes = self._nodes.remote.values()
         peers = [other for other in (*self._nodes, *remote_nodes) if (node.name, other.name) in pairs]
         for peer in peers:
-            blocked, peer_addresses = ports.get((node.name, peer.name)), _packed_addresses(peer)
-            blocked_local_ports, blocked_peer_ports = (
-                numbers(self._nodes.ports_of(other.name), blocked or ()) for other in (node, peer)
-            )
+            blocked = ports.get((node.name, peer.name))  # None if the whole link is cut
+            peer_addresses = _packed_addresses(peer)
+            blocked_local_ports = numbers(self._nodes.ports_of(node.name), blocked or ())
+            blocked_peer_ports = numbers(self._nodes.ports_of(peer.name), blocked or ())
             for source, target, source_port, target_port in flows:
                 if source not in own_addresses or target not in peer_addresses:
                     continue

@@ -63,10 +63,11 @@ class Table:
     unmatched_endpoints: Sequence[UnmatchedEndpoint] = ()
 
     def graph(self, since: float | None = None) -> dict[str, Any]:
-        """Return the peer graph as a ``sockets`` reply. With ``since``, keep only edges with a later ACK.
+        """Return the peer graph as a ``sockets`` reply, with only edges that got an ACK after time ``since``.
 
-        ``half`` lists the pairs that have only half-open connections. For a connection to another host only
-        the local endpoint is visible, and it is reported separately in ``far``.
+        ``since`` is in monotonic seconds; None keeps all edges. ``half`` lists the pairs that have only
+        half-open connections. For a connection to another host only the local endpoint is visible, and it is
+        reported separately in ``far``.
         """
         edges, half_open = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
@@ -439,10 +440,11 @@ class Sockets:
         unmatched: list[UnmatchedEndpoint],
         since: float,
     ) -> set[int]:
-        """Read a node's connections, and return its listening ports as of ``since`` or later.
+        """Read a node's TCP connections, and return its listening ports.
 
-        The connections are added to ``ends``, or to ``unmatched`` if their peer is unknown. The listening
-        ports come from a cache if it is recent enough.
+        The connections are added to ``ends``, or to ``unmatched`` if their peer is unknown. ``ambiguous``
+        identifies the peers that ``ids_by_address`` alone cannot. The listening ports come from a cache if it
+        was filled at the monotonic time ``since`` or later.
         """
         # A node without a cache entry gets one that is too old.
         read_at, ports = self._listening.get(node.name, (since - 1, set[int]()))

@@ -201,13 +201,16 @@ class UdpFlows:
         """Identify the sender and receiver of a UDP flow. Return None unless it connects exactly two nodes.
 
         ``key`` encodes the flow's addresses and ports. ``receivers`` are the nodes of the namespace in which
-        it was counted. Flows of Seatrial's own probes are ignored.
+        it was counted. Flows of Seatrial's own probes are ignored. The receiver is marked as ambiguous if
+        several nodes match one end, or if the flow may be only peer discovery.
         """
         source_address, address, source_port, port = decode(key)
         sources = self._owners_of(source_address, source_port)
         targets = [node for node in self._owners_of(address, port) if node in receivers]
         ends = [*((node, source_port) for node in sources), *((node, port) for node in targets)]
-        if not sources or not targets or any(self._nodes.is_probe_port(*end) for end in ends):
+        if not sources or not targets:
+            return None
+        if any(self._nodes.is_probe_port(node, end_port) for node, end_port in ends):
             return None
         source, target = sources[0].name, targets[0].name
         # For each end: the ports that its node declares, and the port that the flow uses there.

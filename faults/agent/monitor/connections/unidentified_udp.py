@@ -54,6 +54,7 @@ class UnidentifiedFlows:
         """Start counting UDP flows where necessary, and record known senders before a partition starts."""
         for node, state in self._watched():
             if monotonic() >= state.next_poll:
+                # Only the side effects of the read are needed, so its rows are discarded.
                 with contextlib.suppress(OSError, Refused):  # ``report`` returns lasting errors
                     self._read(node, state, peers_across_cut=set())
                 yield None

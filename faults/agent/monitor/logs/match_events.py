@@ -49,7 +49,11 @@ class Matches:
         self._gaps: dict[tuple[str, str, str | None], Interval] = {}
 
     def add(self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval) -> None:
-        """Report or batch the lines that match one pattern."""
+        """Report or batch a node's lines that match the pattern ``name``.
+
+        ``written`` is the interval in which the lines were written. A pattern that captures message IDs or
+        fact values has its own rate limit instead of batches.
+        """
         if pattern.ids:
             self._add_ids(node, name, pattern, lines, written)
             return
@@ -68,7 +72,8 @@ class Matches:
         if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
             self._send_batch(key)
         if key not in self._batches:
-            self._batches[key] = _Batch(pattern.excerpt(lines[len(unbatched)]), written, written)
+            first_batched_line = lines[len(unbatched)]
+            self._batches[key] = _Batch(pattern.excerpt(first_batched_line), first=written, last=written)
         batch = self._batches[key]
         batch.first, batch.last = min(batch.first, written), max(batch.last, written)
         batch.count += len(lines) - len(unbatched)

@@ -186,6 +186,7 @@ class NodeLog:
         if file.settled:
             return
         written = Interval(self._polled_at, self._clock())
+        # Comparing the file with itself checks that the bytes read earlier are still there.
         truncated = file.status.st_size < file.size or not file.has_bytes_read_from(file)
         # An empty file that was modified has been written and emptied, unless a truncation is just ending.
         was_emptied = was_settled and file.status.st_size == 0
@@ -301,10 +302,10 @@ class NodeLog:
             if not candidate.unread_parts and _identity(candidate.status) not in current
         ]
         for newer_count, file in enumerate(sorted(rotated, key=lambda candidate: -candidate.grew_at)):
-            deleted = file.status.st_nlink == 0 and self._polled_at - file.grew_at > _IDLE_S
+            is_deleted_and_idle = file.status.st_nlink == 0 and self._polled_at - file.grew_at > _IDLE_S
             # Until the node writes to the new file, it may still have the deleted one open.
             if newer_count >= _KEPT_FILES or (
-                deleted and any(candidate.grew_at > file.grew_at for candidate in self._files)
+                is_deleted_and_idle and any(candidate.grew_at > file.grew_at for candidate in self._files)
             ):
                 self._close(file)
 

@@ -166,7 +166,7 @@ class Tail:
         if wall_time is not None:
             monotonic_time = wall_time - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()
             if block.written.start - _STAMP_AGE_S <= monotonic_time <= block.written.end:
-                return Interval(monotonic_time, monotonic_time)
+                return Interval(monotonic_time, monotonic_time)  # an exact time, so start equals end
         return block.written
 
     def _report(self, at: float) -> None:

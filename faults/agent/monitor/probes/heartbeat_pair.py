@@ -146,19 +146,15 @@ class Pair:
     def judge(self, own: float, look: Callable[[], None]) -> Iterator[tuple[bool, float | None]]:
         """Yield each reachability change as (reachable, send time of the first affected heartbeat).
 
-        ``look`` is called for each overdue heartbeat, and may mark pending heartbeats as uncertain.
-
-        ``own`` is the current time, excluding stalls. A pair becomes unreachable after ``row`` consecutive
-        losses, or after one loss that a fault explains.
-
-        ``through`` is the last reported reachability. ``is_uncertain`` means that local overload may
-        have lost a heartbeat, and ``cut`` that a fault was dropping the pair's heartbeats.
+        Heartbeats that have arrived or are overdue are removed from the queue, in send order. ``own`` is the
+        current time, excluding the monitor process's stalls. ``look`` is called for each overdue heartbeat,
+        and may mark pending heartbeats as uncertain: possibly lost to local overload, and so not counted.
         """
         overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
         while self.waiting:
             beat = self.waiting[0]
             if not beat.arrived:
-                if beat.own > overdue_before:
+                if beat.own > overdue_before:  # ``beat.own`` is its send time, excluding stalls
                     return
                 look()
             self.waiting.popleft()
@@ -171,8 +167,10 @@ class Pair:
                 self.missing += 1
                 if self.missing == 1:
                     self.since = beat.sent
+                # The pair is unreachable after ``row`` consecutive losses, or after a single loss while a
+                # fault was dropping its heartbeats (``cut``).
                 if self.missing < self.row and not beat.cut:
                     continue
-            if beat.arrived is not self.through:
+            if beat.arrived is not self.through:  # ``through`` is the last reported reachability
                 self.through = beat.arrived
                 yield beat.arrived, self.since

@@ -174,6 +174,8 @@ class Heartbeats:
 
     def _port_probes(self, a: str, b: str, port: Port) -> list[PortProbe]:
         """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
+        # The port is probed as the destination port if the receiver ``b`` has it, and as the source port if
+        # the sender ``a`` has it.
         directions = [
             is_destination
             for name, is_destination in ((b, True), (a, False))
@@ -203,11 +205,10 @@ class Heartbeats:
         if route and route.protocol == probe.protocol:
             # A probe to the port uses the route's paths to that port, and a probe from it all the others.
             blocked = number_of(self._nodes.ports_of(pair.b), probe.port)
-            return [
-                path
-                for path in route.paths(self._nodes, sender, src_port)
-                if (path.to_port == blocked) == probe.to
-            ]
+            route_paths = route.paths(self._nodes, sender, src_port)
+            if probe.to:
+                return [path for path in route_paths if path.to_port == blocked]
+            return [path for path in route_paths if path.to_port != blocked]
         return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:

@@ -28,7 +28,9 @@ def compress(names: Sequence[str], missing: Collection[tuple[int, int]]) -> dict
         mutually_reachable.setdefault((rows[i], columns[i]), []).append(i)
     groups = [members for members in mutually_reachable.values() if len(members) > 1]
     mutually_unreachable: dict[Hashable, list[int]] = {}
-    for (i,) in (members for members in mutually_reachable.values() if len(members) == 1):
+    ungrouped = [members[0] for members in mutually_reachable.values() if len(members) == 1]
+    for i in ungrouped:
+        # Setting the node's own bit treats the diagonal as unreachable.
         mutually_unreachable.setdefault((rows[i] | 1 << i, columns[i] | 1 << i), []).append(i)
     groups += mutually_unreachable.values()
     groups.sort()

@@ -108,7 +108,8 @@ class ReachabilityScanner:
     ) -> None:
         """Queue a scan of these nodes (None: all), to start no earlier than ``at``.
 
-        ``done`` receives the result, or ``failed`` an exception such as Refused.
+        ``wait_s`` is the base time to wait for the datagrams, and ``mark`` the scan's ID, which all hosts
+        must share (None: random). ``done`` receives the result, or ``failed`` an exception such as Refused.
         """
         chosen = None if names is None else list(names)
 
@@ -220,9 +221,9 @@ class ReachabilityScanner:
             wake_at = min(now + pause_s, deadline)
             yield wake_at
             self._check_namespaces(group)
-            late_s = monotonic() - wake_at
-            if late_s > _STALL_S:
-                deadline += late_s
+            wakeup_delay_s = monotonic() - wake_at
+            if wakeup_delay_s > _STALL_S:
+                deadline += wakeup_delay_s
             pause_s = min(2 * pause_s, 0.05)
             self._drain(group, arrivals)
 

@@ -108,8 +108,9 @@ class Run(Exchange):
         for _, write_fd in pipes:
             os.set_blocking(write_fd, True)
         try:
+            (_, child_stdout_fd), (_, child_stderr_fd) = pipes
             self._child = spawn(
-                self._commands.nodes, self.query, subprocess.DEVNULL, *(child_fd for _, child_fd in pipes)
+                self._commands.nodes, self.query, subprocess.DEVNULL, child_stdout_fd, child_stderr_fd
             )
         except (OSError, Refused) as error:
             for read_fd, _ in pipes:
@@ -158,7 +159,10 @@ class Run(Exchange):
         return True
 
     def ended(self, _: int, wait_s: float = 0.0) -> None:
-        """Reap the command and report its output, which is complete once its PID namespace is gone."""
+        """Reap the command and report its output, which is complete once its PID namespace is gone.
+
+        Do nothing if it has not exited within ``wait_s`` seconds. The unused argument is an epoll event mask.
+        """
         if self not in self._commands.running or self._child is None:
             return
         try:

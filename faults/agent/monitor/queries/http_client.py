@@ -153,7 +153,7 @@ class Connection:
             self._broken("reset")
 
     def _complete(self, result: QueryResult, keep_alive: bool) -> None:
-        """Deliver the response to the current request, and send the queued request."""
+        """Deliver the response, close the connection unless ``keep_alive``, and submit the queued request."""
         exchange, queued = self.current, self.next
         assert exchange is not None
         self._used, self.current, self.next = True, None, None
@@ -197,7 +197,7 @@ class Connection:
             self._http_client.loop.forget(self.sock.fileno())
             self.sock.close()
             self.sock = None
-        node_name = self.place[0]
+        node_name, _host, _port, _tls = self.place
         self._http_client.nodes.probe_connections.discard((node_name, self._port))
         self._http_client.forget(self)
 

@@ -82,9 +82,8 @@ def read_tls(described: Any, protocol: str = "http/1.1") -> TlsClient:
     """Parse ``{"ca", "cert", "key", "server_name", "verify"}``; the first three are PEM. Raises Refused."""
     if not isinstance(described, Mapping):
         raise Refused("'tls' must be a mapping")
-    ca, cert, key, server_name = texts = [
-        described.get(field) for field in ("ca", "cert", "key", "server_name")
-    ]
+    texts = [described.get(field) for field in ("ca", "cert", "key", "server_name")]
+    ca, cert, key, server_name = texts
     if not all(text is None or isinstance(text, str) for text in texts):
         raise Refused("'ca', 'cert', 'key' and 'server_name' of 'tls' must be strings")
     if server_name and not (
