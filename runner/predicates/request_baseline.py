@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 
 from runner.predicates.workload import MIN_REQUESTS, recent_s
 from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
@@ -21,7 +21,7 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     Periods in which the load generator was late or short of CPU are left out. If too few requests remain, all
     are used, and the baseline is marked ``busy`` if that adds any.
     """
-    median_ms = tally((load.streams[node], start, end) for node in recipients).quantile_ms(0.5) or 0.0
+    median_ms = tally((load.streams[node], start, end) for node in recipients).median_ms or 0.0
     # Drop the last requests, which were still in flight when the first fault began, but keep enough others.
     in_flight_from = end - 2 * median_ms / 1000
     earliest_end = start + recent_s(load, len(recipients))
@@ -40,26 +40,62 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     return Baseline(all_requests, busy=all_requests.due > on_time.due, late_s=late_s, by_node=by_node)
 
 
-def with_node_mix(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> Baseline:
-    """Return the baseline with each node's outcomes weighted by that node's number of recent requests.
+@dataclass(frozen=True)
+class ExpectedService:
+    """The baseline, weighted to have the same mix of nodes as the requests that are compared with it.
 
     Nodes can differ: a replica refuses all writes, and a distant node is slow. One more request to such a
-    node must not look like a decline. Only the ratios of the returned counts have a meaning.
+    node must not look like a decline. Only the ratios of the counts have a meaning.
     """
+
+    outcomes: Tally = field(default_factory=Tally)
+    """Weighted by each node's recent requests, for the success rate."""
+    latencies: Tally = field(default_factory=Tally)
+    """Weighted by each node's recent acknowledgements, for the latency."""
+
+
+def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> ExpectedService | None:
+    """Weight the baseline by the nodes' recent requests. Return None if these cannot be compared yet."""
     if not baseline.by_node:
-        return baseline
-    recent = {node: requests for node, requests in recent_by_node.items() if requests.due}
+        return ExpectedService()
     measured = {node: requests for node, requests in baseline.by_node.items() if requests.codes}
+    serving = {node: requests for node, requests in measured.items() if requests.acknowledged}
+    requested = {node: requests for node, requests in recent_by_node.items() if requests.due}
+    # If only some nodes accept requests, a node without a recent request may be one of those.
+    if len(serving) < len(measured) and len(requested) < len(recent_by_node):
+        return None
+    responding = {node: requests for node, requests in requested.items() if requests.acknowledged}
     # A node without a baseline of its own, such as a late joiner, is compared with the average node.
-    before = {node: measured.get(node, baseline.requests) for node in recent}
-    # The primary's role can move to another node, so the best node now is paired with the best node before.
-    ranking_before = sorted(recent, key=lambda node: before[node].success_rate)
-    ranking_now = sorted(ranking_before, key=lambda node: recent[node].success_rate)
-    weighted = [
-        (before[node_before], _WEIGHT_SCALE * recent[node_now].due // before[node_before].due)
-        for node_before, node_now in zip(ranking_before, ranking_now, strict=True)
-    ]
-    return replace(baseline, requests=_total(weighted))
+    outcomes = _paired_total(
+        [(measured.get(node, baseline.requests), recent) for node, recent in requested.items()],
+        rank=lambda requests: requests.success_rate,
+        size=lambda requests: requests.due,
+    )
+    latencies = _paired_total(
+        [(serving.get(node, baseline.requests), recent) for node, recent in responding.items()],
+        rank=lambda requests: requests.median_ms or 0.0,
+        size=lambda requests: requests.acknowledged,
+    )
+    return ExpectedService(outcomes, latencies if responding else baseline.requests)
+
+
+def _paired_total(
+    nodes: list[tuple[Tally, Tally]], *, rank: Callable[[Tally], float], size: Callable[[Tally], int]
+) -> Tally:
+    """Add up the nodes' baselines, each scaled to the ``size`` of one node's recent requests.
+
+    ``nodes`` holds (baseline, recent requests) for each node. The leader's role can move to another node, so
+    the two are paired in order of ``rank``: the best node before with the best node now.
+    """
+    nodes = sorted(nodes, key=lambda node: rank(node[0]))
+    baselines = [baseline for baseline, _ in nodes]
+    recents = sorted((recent for _, recent in nodes), key=rank)  # a tie keeps a node with its own baseline
+    return _total(
+        [
+            (baseline, _WEIGHT_SCALE * size(recent) // size(baseline))
+            for baseline, recent in zip(baselines, recents, strict=True)
+        ]
+    )
 
 
 def _total(weighted: list[tuple[Tally, int]]) -> Tally:

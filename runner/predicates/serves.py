@@ -21,7 +21,7 @@ from faults.fields import (
     problem,
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.request_baseline import measure_baseline, with_node_mix
+from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
@@ -131,21 +131,25 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
         recent_by_node = {node: tally([span]) for node, span in spans.items()}
-        baseline = with_node_mix(baseline, recent_by_node)
-        if baseline.requests.due and not baseline.requests.acknowledged:
-            text = "no request was due yet at a node that acknowledged requests before the first fault"
+        expected = expected_service(baseline, recent_by_node)
+        if expected is None:
+            text = "only some nodes accept requests, and a request was not yet due at every node"
             return Evidence(pending=Gap(text, sending_remedy(load)))
         late_s = load.late_s(recipients, start, now)
-        evidence = self._compare_with_baseline(load, recent, baseline.requests, late_s, view)
+        evidence = self._compare_with_baseline(load, recent, expected, late_s, view)
         # A summary means a pass. It must not depend on a baseline that a busy host made worse.
-        if evidence.summary and baseline.busy and not self._passes_best_baseline(recent, baseline, view):
+        if (
+            evidence.summary
+            and baseline.busy
+            and not self._passes_best_baseline(recent, expected, baseline.late_s, view)
+        ):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
         cpu_pressure = load.busy_share(start, now)
         if (
             evidence.counterexample
             and cpu_pressure > BUSY
-            and self._timeouts_explain(recent, baseline.requests)
+            and self._timeouts_explain(recent, expected.outcomes)
         ):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
@@ -184,29 +188,29 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
     def _compare_with_baseline(
-        self, load: WorkloadHistory, recent: Tally, baseline: Tally, late_s: float, view: View
+        self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, view: View
     ) -> Evidence:
-        """Compare the success rate and the median latency; ``baseline`` is empty before the faults.
+        """Compare the success rate and the median latency; ``expected`` is empty before the faults.
 
         A failure is only a gap if unsent or unrecorded requests (``missed``) can explain it, or if the load
         generator's greatest delay (``late_s``) can.
         """
-        usual_rate = baseline.success_rate
+        usual_rate, usual_ms = expected.outcomes.success_rate, expected.latencies.median_ms
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
-        median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
+        median_ms, limit_ms = recent.median_ms, self._limit_ms(usual_ms, view)
         is_slow = median_ms is not None and median_ms > limit_ms
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
         if median_ms is not None:
             text += f", p50 latency {_ms(median_ms)}"
-        if baseline.due:
-            text += f" (before the faults: {in_percent(usual_rate)}, {_ms(baseline.quantile_ms(0.5) or 0.0)})"
+        if expected.outcomes.due:
+            text += f" (before the faults: {in_percent(usual_rate)}, {_ms(usual_ms or 0.0)})"
         if recent.acknowledged >= required_acks and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
         if recent.acknowledged + recent.missed >= required_acks and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
         too_few_acked = recent.acknowledged < required_acks
-        lateness_explains = late_s > LATE_S and self._timeouts_explain(recent, baseline)
+        lateness_explains = late_s > LATE_S and self._timeouts_explain(recent, expected.outcomes)
         slow_only_by_lateness = (
             not too_few_acked and median_ms is not None and median_ms - 1000 * late_s <= limit_ms
         )
@@ -227,16 +231,20 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         required = self.share * before.success_rate * recent.due - _ROUNDING_TOLERANCE
         return recent.due - recent.rejected >= required
 
-    def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
-        """Return whether the requests also pass against the best baseline that an idle host might show."""
-        before = baseline.requests
+    def _passes_best_baseline(
+        self, recent: Tally, expected: ExpectedService, late_s: float, view: View
+    ) -> bool:
+        """Return whether the requests also pass against the best baseline that an idle host might show.
+
+        ``late_s`` is the load generator's greatest delay during the baseline.
+        """
         # On an idle host, the median would lack the CPU wait and the load generator's delay, but would not
         # beat the fastest responses.
-        unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
-        best_ms = max(before.quantile_ms(FASTEST) or 0.0, unloaded_ms)
+        unloaded_ms = (expected.latencies.median_ms or 0.0) - CPU_WAIT_MS - 1000 * late_s
+        best_ms = max(expected.latencies.quantile_ms(FASTEST) or 0.0, unloaded_ms)
         # On an idle host, only the rejected requests would have failed.
-        best_rate = 1 - before.rejected / before.due
-        median_ms, limit_ms = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
+        best_rate = 1 - expected.outcomes.rejected / expected.outcomes.due
+        median_ms, limit_ms = recent.median_ms, self._limit_ms(best_ms, view)
         return (
             recent.acknowledged >= self.share * best_rate * recent.due - _ROUNDING_TOLERANCE
             and (median_ms or 0.0) <= limit_ms

@@ -87,6 +87,11 @@ class Tally:
         sent = self.codes.total()
         return self.acknowledged / sent if sent else 1.0
 
+    @cached_property
+    def median_ms(self) -> float | None:
+        """The median latency of the acknowledged requests; None without any."""
+        return self.quantile_ms(0.5)
+
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
         # The tolerance keeps a rounding error in weighted counts from breaking an exact tie.

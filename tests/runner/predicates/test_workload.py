@@ -329,6 +329,37 @@ def test_serves_predicate_compares_latency_with_the_same_mix_of_fast_and_slow_no
     assert always(load, "serves")[0] == verdict
 
 
+@pytest.mark.parametrize("fault_at", [15.0, 15.04, 15.1, 15.2])
+@pytest.mark.parametrize(
+    "answer",
+    [
+        lambda node, due: ("ok", 4.0 if node == ("n2" if due < 16 else "n1") else 80.0),
+        lambda node, due: (
+            ("ok", 80.0) if node == "n1" else (("refused", "no") if 20 <= due < 20.039 else ("ok", 4.0))
+        ),
+    ],
+    ids=["the fast leader changes", "the fast node refuses one request"],
+)
+def test_serves_predicate_holds_if_the_number_of_fast_nodes_stays_the_same(answer, fault_at):
+    journal = Journal(World(list(N)), until=40.0).split(fault_at, 25, SIDES)
+    load = Load(["n1", "n2"], until=38.0, rate=51.0, answer=answer)
+    [found] = run(load, expect("during", "serves", of="split", within="3s"), journal=journal).values()
+    assert found.verdict == "held", found.reason
+
+
+def test_serves_predicate_waits_for_a_request_to_every_node_if_only_some_accept_writes():
+    nodes = names(20)
+
+    def answer(node, due):
+        writers = nodes[:10] if due < 15 else nodes[::2]
+        return ("ok", 4.0) if node in writers else ("refused", "read-only replica")
+
+    journal = Journal(World(list(nodes)), until=40.0).split(15, 25, [nodes[:1], nodes[1:]])
+    load = Load(list(nodes), until=38.0, rate=25.0, answer=answer)
+    [found] = run(load, expect("during", "serves", of="split", within="4s"), journal=journal).values()
+    assert found.verdict == "held", found.reason
+
+
 def test_serves_predicate_reports_a_missing_pre_fault_baseline():
     journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
     assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
