@@ -187,7 +187,9 @@ class Substitution:
         """Return a parameter's value as written, and record a number that would print differently."""
         value = self.values[name]
         text = value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
-        if type(value) in (int, float) and text != format_scalar(value):
+        # Stored runs have always recorded a float of more than six digits as text.
+        short_text = f"{value:g}" if type(value) is float else format_scalar(value)
+        if type(value) in (int, float) and text != short_text:
             self.spellings[name] = text
         return text
 
