@@ -44,7 +44,9 @@ class CommandRun:
         os.close(self.pidfd)
         spawn_error = result_of(self._child.status)  # ``status`` is the pipe that reports a failed start
         os.close(self._child.status)
-        lines = os.pread(self._output_fd, _MAX_OUTPUT_BYTES, 0).decode(errors="replace").strip().splitlines()
+        tail_offset = max(0, os.fstat(self._output_fd).st_size - _MAX_OUTPUT_BYTES)
+        tail = os.pread(self._output_fd, _MAX_OUTPUT_BYTES, tail_offset)
+        lines = tail.decode(errors="replace").strip().splitlines()
         os.close(self._output_fd)
         self.last_line = lines[-1] if lines else ""
         if spawn_error or not exit_code:
