@@ -272,7 +272,10 @@ class FoundDriver(abc.ABC):
     # -- agent connections
 
     def _join(self, host: str, transport: AgentWay, lease_s: float) -> None:
-        """Connect to a host's agent through a reconnecting relay, and add the host to the fleet."""
+        """Connect to a host's agent through a reconnecting relay, and add the host to the fleet.
+
+        The transport is kept in ``_reached``, so that ``close`` can clean up the host.
+        """
         process = [os.getpid(), start_ticks(os.getpid())]
         greeting = {"run": self._run, "owner": self._owner, "process": process}
 

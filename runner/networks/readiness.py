@@ -26,7 +26,10 @@ DEVNET_READY = Ready(port=7001, within=Duration(30))
 
 
 def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, folder: Path = Path()) -> None:
-    """Wait until every member is ready. Raises NetworkError with the unready nodes and the cause."""
+    """Wait until every member is ready. Raises NetworkError with the unready nodes and the cause.
+
+    ``meanwhile`` is called before each poll. ``folder`` is the base of relative certificate paths.
+    """
     ready = group.ready or (DEVNET_READY if group.use == "devnet" else None)
     if ready is None:
         return
@@ -38,7 +41,7 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, fol
         waiting = unready(driver, ready, waiting, log_offsets, folder)
         if waiting and time.monotonic() > deadline:
             # For an HTTP check, query the first node once more, in case it has a specific problem to report.
-            cause = ready.http and _http_failures(driver, ready, waiting[:1], folder).get(waiting[0])
+            cause = _http_failures(driver, ready, waiting[:1], folder).get(waiting[0]) if ready.http else None
             raise NetworkError(
                 f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
                 f"{ready.within}: "

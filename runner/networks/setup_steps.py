@@ -138,6 +138,7 @@ class SetupRunner:
     def _command(self, step: Setup, name: str | None, argv: Sequence[str], meanwhile: Meanwhile) -> str:
         """Run a command, retrying until the step's ``within``, and return its standard output.
 
+        ``name`` is the node for which it runs, if any. A step without ``within`` gets a single attempt.
         Raises NetworkError with the command's last line of output, or LinkError.
         """
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
@@ -152,7 +153,8 @@ class SetupRunner:
                 reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
                 # Only a failure at the deadline is treated as a timeout; other errors pass through.
-                if getattr(error, "kind", "failed") != "failed" or time.monotonic() < deadline - PAUSE_S:
+                is_command_failure = getattr(error, "kind", "failed") == "failed"
+                if not is_command_failure or time.monotonic() < deadline - PAUSE_S:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
                 timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"

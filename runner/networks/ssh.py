@@ -118,7 +118,10 @@ class SshDriver(AttachDriver):
         return 0
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
-        """Attach to the nodes, and find out how probes can pass the firewalls between their hosts."""
+        """Attach to the nodes, and find out how probes can pass the firewalls between their hosts.
+
+        The hosts are also recorded on this machine, so that ``seatrial heal`` finds them if the runner dies.
+        """
 
         def with_nat_addresses(event: Mapping[str, Any]) -> None:
             if event["event"] == "place" and event["addresses"]:  # peer lists may use any of the addresses

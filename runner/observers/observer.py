@@ -81,8 +81,7 @@ class Observer:
         (``before``), its objects are reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
-            parse_at_height = None if asked is None else self.read_at
-            parsed = self.read(body) if parse_at_height is None else parse_at_height(body, asked or 0)
+            parsed = self.read(body) if asked is None or self.read_at is None else self.read_at(body, asked)
             if before is None or (
                 parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):

@@ -228,7 +228,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     if absences:
         keep |= _absence_prefixes(name for fact, (name, _, _) in parsed_selectors.items() if fact in absences)
     elif any(selector.lstrip().startswith("{") for selector in facts.values()):
-        keep.add("{")
+        keep.add("{")  # the line of a series with a quoted name begins with a brace
     return Observer(
         name=path, port=port, path=path, read=read, facts=tuple(facts), request={"keep": sorted(keep)}
     )

@@ -134,7 +134,7 @@ class _Interpreter(TreeInterpreter):
         """Evaluate a projection. It is unknown, not empty, if the list has items but none has the field."""
         result = super().visit_projection(node, value)
         source = node["children"][0]  # the expression that gives the list
-        no_item_has_field = result == [] and self.visit(source, value)
+        no_item_has_field = result == [] and bool(self.visit(source, value))
         return None if no_item_has_field else result
 
     def visit_filter_projection(self, node: Node, value: Any) -> Any:

@@ -26,7 +26,8 @@ def model_at(
     start and excludes its end.
     """
     model = healthy_model(plan, t)
-    for occurrence in plan.index.within(t, t) if among is None else among:
+    candidates = plan.index.within(t, t) if among is None else among
+    for occurrence in candidates:
         # Momentary faults are events, and leave the model unchanged.
         if not occurrence.fault.momentary and only in (None, occurrence.name):
             units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
@@ -90,7 +91,7 @@ def change_times(plan: Plan) -> list[float]:
 
 def change_at(plan: Plan, at: float) -> PlannedChange:
     """Return the scheduled network change at time ``at``. Computing its network model is slow."""
-    active = plan.index.within(at, at)
+    active = plan.index.within(at, at)  # the occurrences that overlap this instant
     # A span of zero length is a momentary event, such as a restart.
     events = [
         event

@@ -74,7 +74,10 @@ def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
 
 
 def load_document(document: Mapping[str, Any], what: str) -> Scenario:
-    """Load a scenario from plain data. Raises InvalidStep listing all problems."""
+    """Load a scenario from plain data. Raises InvalidStep listing all problems.
+
+    ``what`` stands in for the scenario's file name.
+    """
     loaded = load(document, file=what)
     if loaded.scenario is None:
         raise InvalidStep(_join_messages(loaded.problems))
@@ -189,6 +192,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     }
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
     activated = {**start_by_step, **plan.activated}
+    # Replan. The planner skips the ``withdrawn`` names, and keeps the start times in ``activated``.
     return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
 
 

@@ -143,6 +143,7 @@ def _split_spans(
                 active_since = end if end > start else None
             if active_since is not None:
                 units_by_span.setdefault((active_since, None), set()).add(unit)
+    # A single span that covers every unit is written with None for its units.
     spans = [
         Span(start, end, None if units == all_units and len(units_by_span) == 1 else frozenset(units))
         for (start, end), units in units_by_span.items()

@@ -237,13 +237,17 @@ class _PlannerState:
 
 
 def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
-    """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError."""
+    """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError.
+
+    Planning stops at a cancelled (``withdrawn``) repeat, or at one whose targets only the run can choose. The
+    latter is recorded in ``state.index.next_draws``.
+    """
     start = _start_time(step, state)
     repeat_count, every_s = 1, 0.0
     if step.repeat is not None:
         repeat_count, every_s = step.repeat.times, times.seconds(step.repeat.every, state.units)
     planned: list[PlannedOccurrence] = []
-    is_late = False  # whether the previous occurrence had to wait for facts
+    previous_was_delayed = False  # whether it began after its nominal time, having waited for facts
     for number in range(repeat_count):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
         if name in state.plan.withdrawn:
@@ -258,7 +262,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         # Repeats must not overlap. Activities (``beside``) and rolls with pending batches have no known end
         # yet.
         if previous is not None and not (previous.pending or step.fault.beside):
-            if previous.end_s is None or (previous.end_s > at_s and not is_late):
+            if previous.end_s is None or (previous.end_s > at_s and not previous_was_delayed):
                 raise times.TimeError(
                     f"the step repeats every {every_s:g}s, but each occurrence lasts longer than that;"
                     " increase 'every' or shorten 'for'"
@@ -266,7 +270,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             at_s = max(at_s, previous.end_s)
         # A later occurrence may have been given its start at run time.
         at_s = state.plan.activated.get(name, at_s) if planned else at_s
-        is_late = at_s > nominal_s
+        previous_was_delayed = at_s > nominal_s
         try:
             chosen = (
                 _choose_targets(step, name, number, at_s, state, planned)
@@ -312,7 +316,8 @@ def _choose_targets(
 ) -> Chosen:
     """Select a fault occurrence's target nodes. ``earlier`` holds the step's earlier occurrences.
 
-    Targets that the plan already has under ``name``, from a replay or from earlier planning, are reused.
+    ``name`` is the occurrence's name, ``number`` its index in the step, and ``at_s`` its start. Targets that
+    the plan already has under ``name``, from a replay or from earlier planning, are reused.
     """
     plan = state.plan
     # The step's own earlier occurrences are not indexed yet, so find the nodes that they started or removed.
@@ -373,7 +378,10 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
 def _schedule_occurrence(
     step: Step, name: str, number: int, at_s: float, chosen: Chosen, state: _PlannerState
 ) -> PlannedOccurrence:
-    """Lay out one occurrence in time, applying the step's onset, heal, roll and flap settings."""
+    """Lay out one occurrence in time, applying the step's onset, heal, roll and flap settings.
+
+    ``name`` is the occurrence's name, ``number`` its index in the step, and ``chosen`` its targets.
+    """
     units, plan = state.units, state.plan
     # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
     stays = step.fault.stays and step.lasting is None

@@ -136,6 +136,7 @@ class Available(Predicate, name="available", short="within"):
             return self._pending_evidence(
                 f"{load.name}: nothing was acknowledged", start, view, is_long=is_long
             )
+        # ``load.every`` is the workload's request interval.
         overdue_s = now - last_served_at - load.every
         if self._ends_undecided(period, overdue_s, view):
             return self._pending_evidence(f"{load.name}: nothing was acknowledged", last_served_at, view)
@@ -232,6 +233,8 @@ class Available(Predicate, name="available", short="within"):
 
     def _pending_evidence(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
         """Return pending evidence for an outage that has not lasted ``within`` yet.
+
+        ``symptom`` describes the outage, and ``since`` is the time from which it counts.
 
         ``is_long`` means that it began ``CHAINED`` times ``within`` ago or earlier, and only changes of the
         faults restarted the timer. That is a gap if a quorum was healthy throughout.

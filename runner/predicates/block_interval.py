@@ -177,7 +177,8 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: in
     for length, gain in gaps:
         # A gap is early if it is at least 30% shorter than usual for its gain, capped at four rises.
         is_early = length + sample_s <= 0.7 * mean_s * min(gain / usual_gain, 4)
-        early_count += is_early and backlog <= 0
+        if is_early and backlog <= 0:
+            early_count += 1
         # The rises expected in this gap, less those that came. It is negative while the chain catches up.
         missed_rises = length / mean_s - gain / usual_gain
         if missed_rises > INTERVALS:

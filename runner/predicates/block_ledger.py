@@ -87,7 +87,10 @@ class Ledger:
         self._fresh.clear()
 
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
-        """Record a node's new (height, hash) blocks, including ``tip``. Return any replaced blocks."""
+        """Record the (height, hash) blocks ``points``, including ``tip``, that a node reported at time ``t``.
+
+        Return any replaced blocks as (height, old hash, new hash). A reorg is also entered in ``rewrites``.
+        """
         self.flush()
         old_tip = self.tip.get(node)
         self._sides.pop(node, None)  # the cached ID of the node's side of the recent forks
@@ -112,7 +115,10 @@ class Ledger:
     def record_all(
         self, t: float, nodes: Sequence[str], points: list[Point], tip: Point | None
     ) -> Iterator[tuple[str, Replaced]]:
-        """Record the same report for several nodes, in order. Yield (node, replaced blocks)."""
+        """Record the same report for several nodes, in order. Yield (node, replaced blocks).
+
+        The report at time ``t`` has the (height, hash) blocks ``points``, including the chain's ``tip``.
+        """
         remaining = nodes
         # Fast path: update all nodes whose chains merely grow in one batch.
         if tip and self._are_new_heights(nodes, points, tip):
@@ -264,7 +270,10 @@ class Ledger:
         return reporters
 
     def _add(self, t: float, node: str, points: Iterable[Point]) -> list[tuple[int, str, str]]:
-        """Record a node's blocks. Return the replaced blocks as (height, old hash, new hash)."""
+        """Record a node's (height, hash) blocks. Return the replaced blocks as (height, old hash, new hash).
+
+        ``latest`` gets the node's hash by height, and ``reports`` the time at which it first reported each.
+        """
         replaced = []
         hashes = self.latest.get(node)
         if hashes is None:

@@ -95,7 +95,9 @@ def _between_samples(
         return {}
     failing_outcome = Observed.MATCH if view.negated else Observed.MISMATCH
     results = {}
-    for node in (node for node in nodes if node in view.memory.logged):
+    for node in nodes:
+        if node not in view.memory.logged:
+            continue
         values = (
             line_facts[bound.fact] for line_facts in view.memory.logged[node] if bound.fact in line_facts
         )

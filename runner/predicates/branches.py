@@ -50,7 +50,8 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     ledger.flush()
     branches: dict[str, Branch] = {}
     unlinked: set[str] = set()
-    for height in sorted(ledger.reports, reverse=True) if not_yet_reached else ():
+    heights_to_scan = sorted(ledger.reports, reverse=True) if not_yet_reached else []
+    for height in heights_to_scan:
         # A node joins the search when the scan has come down to its tip, which is (height, hash).
         while not_yet_reached and tips[not_yet_reached[-1]][0] >= height:
             unlinked.add(not_yet_reached[-1])
@@ -77,6 +78,7 @@ def _visit(
         holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
         is_linked = not linked.isdisjoint(holders)
         for node in holders & unlinked:
+            # ``since`` is the earliest time at which the node reported a block of its branch.
             base, blocks, since, rival_blocks = branches[node]
             if is_linked:
                 branches[node] = Branch(height, blocks, since, rival_blocks)
@@ -87,8 +89,9 @@ def _visit(
             linked |= holders & unlinked
             unlinked -= holders
     # A block of the highest chain at this height is a rival for every node that is still unlinked.
-    for node in unlinked if has_linked_block else ():
-        branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
+    if has_linked_block:
+        for node in unlinked:
+            branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:

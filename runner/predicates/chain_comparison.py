@@ -203,7 +203,8 @@ class ChainComparison:
                 majority_hash = max(counts, key=counts.__getitem__)
                 differing = [node for node, digest in retained.items() if digest != majority_hash]
                 self._add_fork(disagreement, height, differing, retained, majority_hash)
-                disagreement.distance += len(differing) if disagreement.unit == "nodes" else 0
+                if disagreement.unit == "nodes":
+                    disagreement.distance += len(differing)
             elif len({digest for node, digest in hashes.items() if retention[node] != "replaced"}) > 1:
                 reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
                 uncertain |= {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
@@ -237,7 +238,10 @@ class ChainComparison:
         hashes: Mapping[str, str],
         main_hash: str | None,
     ) -> None:
-        """Mark ``nodes`` as being on another chain at a height. The first such fork becomes the reason."""
+        """Mark ``nodes`` as being on another chain at a height. The first such fork becomes the reason.
+
+        ``hashes`` has each node's hash at that height, and ``main_hash`` is that of the leading group.
+        """
         texts = {
             digest: f"has {short(digest, [main_hash])} at height {height}"
             for digest in {hashes[node] for node in nodes}

@@ -149,7 +149,10 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return comparison.of(tips, needs_all=self.share == "all")
 
     def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
-        """Compare plain values: numbers within ``lag``, and others with the most common value."""
+        """Compare plain values: numbers within ``lag``, and others with the most common value.
+
+        ``total`` is the number of compared nodes, including those without a value.
+        """
         if not values:
             return Disagreement()
         numbers = [
@@ -184,7 +187,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
 
         The reference is the highest value that has enough nodes within ``lag`` below it to meet ``share``, so
         that a node far ahead does not fail all others. If there is no such value, or ``share`` has an upper
-        limit, it is the highest value of all.
+        limit, it is the highest value of all. ``total`` counts the compared nodes, with or without a value.
         """
         share, ranked = parse_share(self.share), sorted(values.values())
         group_maxima = (
@@ -433,7 +436,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
         decreased_nodes = {decrease.node for decrease in view.memory.decreases.get(self.fact, ())}
         # If nodes differed at a height but share a later block, some of them replaced a block unobserved.
-        for node, height in rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ():
+        possible_replacements = rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ()
+        for node, height in possible_replacements:
             if node in nodes:
                 text = f"may have replaced its block at height {height}, where nodes on its chain had another"
                 nodes[node] = (Observed.GAP, text)

@@ -39,7 +39,9 @@ class NoCrash(NodePredicate, name="no_crash"):
         gaps = {node: gap for node in targets if (gap := _gap(view, node))}
         # A suspect is an exit that may or may not be a crash. Nodes whose container is ambiguous already have
         # a gap for that reason.
-        for suspect in (suspect for suspect in index.suspects if suspect.node not in index.ambiguous):
+        for suspect in index.suspects:
+            if suspect.node in index.ambiguous:
+                continue
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(
                     f"may have crashed at {view.at(suspect.t)} ({suspect.how})",

@@ -186,7 +186,7 @@ class FactHistory:
 
         Values shared by several nodes are processed once. ``sampled`` is false for facts from log lines.
         """
-        self._until = t
+        self._until = t  # the time up to which the history is recorded
         for layer in self.by_layer.values():
             layer.record(t, changes, sampled=sampled)
         for _, facts, _ in changes:
@@ -276,7 +276,10 @@ class FactHistory:
         return self._columns[fact].record(t, value, nodes)
 
     def _record_points(self, t: float, group: PointGroup) -> None:
-        """Record the blocks that a group of nodes reported, and each replaced block as a decrease."""
+        """Record the blocks that a group of nodes reported, and each replaced block as a decrease.
+
+        Blocks of ``head`` also go to the reorg tracker.
+        """
         fact = group.name
         if fact not in self.ledgers:
             self.ledgers[fact] = Ledger()

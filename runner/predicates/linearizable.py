@@ -201,6 +201,9 @@ def _silences(
     """Yield the intervals in which writes succeeded, but a node that had to serve completed no read.
 
     A fault's start or end may cause an election, after which any node may need time to serve again.
+
+    ``read_times`` has the start times of each node's successful reads. ``recovering`` has the intervals in
+    which a node was still recovering from a fault, and so did not have to serve.
     """
     loads = view.memory.loads
     # Each fault is (start, end), and both times begin a grace period.

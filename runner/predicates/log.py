@@ -128,6 +128,7 @@ class Log(NodePredicate, name="log", short="text"):
     def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
         """Return the node's first matching log line inside the window, or None if there is none.
 
+        ``since`` is the time from which lines count, and ``view.begun`` the start of the window's fault.
         Return a gap instead if the only matching lines may have been written just outside the window.
         """
         logs = view.memory.logs
@@ -193,9 +194,10 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
         # A start script that overwrites the log loses nothing if the log was read after the node's exit.
         # A truncation that is noticed long after the restart may be a later one.
         restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
-        is_noticed_late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
+        restarted_at = next(restarts, loss.end)
+        is_noticed_long_after_restart = loss.end - restarted_at > _OVERWRITE_NOTICED_S
         is_harmless_overwrite = (
-            not is_noticed_late
+            not is_noticed_long_after_restart
             and loss.cause == "truncated"
             and view.memory.processes.was_stopped(node, loss.start, RESOLUTION_S)
         )

@@ -61,7 +61,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return no_points(self.fact)
         ledger.flush()
         fault_times = self._fault_starts(view)
-        # The anchors are those of the latest fault.
+        # The anchors are those of the latest fault, so make it the window's fault (``begun``).
         view = replace(view, begun=fault_times[-1])
         summary = "the blocks finalized before the fault are unchanged"
         refutations = {node: self._refute(view, ledger, node, fault_times) for node in self.judged(view)}
@@ -172,6 +172,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if anchor is None or tip is None:
             return False
         tip_height, tip_hash = tip
+        # ``view.begun`` is the start of the fault, and ``reports`` has the time of each first report.
         if tip_height >= anchor and ledger.reports[tip_height][tip_hash][node] <= view.begun:
             return True  # the node reported its present tip before the fault, so the tip is the anchor
         confirmed_until = view.memory.confirmations[self.fact, node].intact_until(

@@ -259,7 +259,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return ProgressLimit(self.fact, timing.interval_s, pause_s + allowance_s)
 
     def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
-        """Yield each target that has not risen since it came back, with the end of its allowed pause."""
+        """Yield each target that has not risen since it came back, with the end of its allowed pause.
+
+        ``allowance_s`` is how long the window excuses failures, which extends that pause.
+        """
         limit, series = self.halt_limit(view, allowance_s), view.memory.series(self.fact)
         # A change in the node's first reports is its catch-up or its rollback, not progress.
         settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
@@ -309,9 +312,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return rises
 
     def _measured_period(
-        self, view: View, timing: Timing, required_speed: float, allowance_s: float
+        self, view: View, timing: Timing, required_speed: float, max_pause_s: float
     ) -> tuple[float, float]:
-        """Return the earliest time from which a rise counts, and how far back a measurement looks."""
+        """Return the earliest time from which a rise counts, and how far back a measurement looks.
+
+        ``required_speed`` is in units per second, or 0 if none is required. ``max_pause_s`` is the longest
+        time that the fact may go without a rise.
+        """
         # A gain is the total since the fault first took effect, or since the window opened.
         if self.gain is not None:
             return view.effect(first=True), inf
@@ -327,7 +334,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # A speed is averaged over several stall times, and over long enough to require several blocks.
         if required_speed:
             return earliest, max(INTERVALS * timing.stall_s, INTERVALS / required_speed)
-        return earliest, allowance_s
+        return earliest, max_pause_s
 
     def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return the node's rise of zero if the fact has stalled across two or more stops; otherwise None.

@@ -125,7 +125,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
             # A receiver that is neither certainly in time nor certainly late is counted both ways.
             possible_counts = range(timely_count, len(receivers) - len(late_nodes) + 1)
             results = {parse_share(self.share).accepts(count, len(receivers)) for count in possible_counts}
-            if receivers and results == {False}:
+            if receivers and results == {False}:  # no possible count meets ``share``
                 return Evidence(
                     counterexample=f"{message.id!r} from {view.at(message.latest)} reached {timely_count} of "
                     f"{len(receivers)} nodes within {self.latency}"

@@ -269,7 +269,8 @@ def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[st
 def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
     """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved.
 
-    The participant passes if most beacon nodes have a block by one of its validators (``indices``).
+    The participant passes if most beacon nodes have a block by one of its validators (``indices``). Only
+    blocks that were seen from the time ``start`` on count.
     """
     with_block = unknown = with_missed_slot = 0
     for period in periods:

@@ -80,7 +80,8 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
 def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, list[Span]]) -> Iterator[Gap]:
     """Yield a gap for each period in which a reader served no read of a writer's keys.
 
-    The period must have had enough acknowledged writes for two such reads to be due.
+    The period must have had enough acknowledged writes for two such reads to be due. ``recovering`` has the
+    intervals in which each reader was still recovering from a fault, and so did not have to serve.
     """
     reads = load.reads
     for writer, stream in load.streams.items():
@@ -109,7 +110,8 @@ def _silences(
 ) -> Iterator[Span]:
     """Yield the long intervals in which an available reader read none of a writer's keys.
 
-    Intervals no longer than the time resolution are ignored.
+    Intervals no longer than the time resolution are ignored. So are those in ``recovering``, in which the
+    reader was still recovering from a fault.
     """
     times = load.reads.times_by_reader.get(reader, {}).get(writer)
     excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])

@@ -69,7 +69,8 @@ def without_majority(
 ) -> dict[str, NodeEvidence]:
     """Return a mismatch for each matching node if they do not outnumber the other sides of a split.
 
-    Otherwise the order of the nodes would decide which half of a network counts as correct.
+    Otherwise the order of the nodes would decide which half of a network counts as correct. ``rivals`` are
+    the nodes on the other sides, and ``text`` is the description of each mismatch.
     """
     if 2 * len(rivals) < len(nodes):
         return {}

@@ -54,7 +54,9 @@ def run_tool(
 ) -> ToolResult:
     """Run a program with ``env`` added to the environment, and append its output to ``log``.
 
-    Raises NetworkError if it cannot start or times out. Daemons that it leaves behind keep running.
+    ``folder`` is its working directory. ``meanwhile`` is called repeatedly while it runs.
+
+    Raises NetworkError if it cannot start or exceeds ``within_s``. Daemons that it starts keep running.
     """
     with ExitStack() as stack:
         stdin_file, stdout_file, stderr_file = (

@@ -172,11 +172,12 @@ class DockerDriver(FoundDriver):
     def _containers_changed(self, containers: Mapping[str, str | None]) -> None:
         """Notify the agent of replaced containers. Raises ConnectionError while disconnected.
 
-        ``containers`` maps each container name to its new ID, or to None if it was removed.
+        ``containers`` maps each container name to its new ID, or to None if it was removed. The new IDs are
+        also recorded. If the agent cannot attach, a ``problem`` event marks each node as ``unseen``.
         """
         # Node → its new selector, or None if it has no container now.
         nodes = {
-            self._node_of[name]: container_id and {"container": container_id}
+            self._node_of[name]: {"container": container_id} if container_id else None
             for name, container_id in containers.items()
         }
         try:
@@ -195,7 +196,7 @@ class DockerDriver(FoundDriver):
                 self._record_replacement(self._node_of[name], container_id)
 
     def _record_replacement(self, name: str, container_id: str) -> None:
-        """Record that the container with this ID is now the node.
+        """Record that the container with this ID is now the node, and relink its log if the agent is local.
 
         The engine is not queried, because it would not respond until the container has started.
         """

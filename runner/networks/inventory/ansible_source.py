@@ -52,6 +52,7 @@ def load(path: Path) -> LoadedInventory:
     try:
         parsed = LoadedInventory(*ansible.parse(text, files))
     except InventoryError as error:
+        # Ansible may understand what the built-in parser does not. Try it, unless the file was found unsafe.
         if not isinstance(error, UnsafeInventory) and (resolved := _resolve_with_ansible(path)):
             return resolved
         raise

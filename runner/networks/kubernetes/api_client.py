@@ -231,6 +231,7 @@ class Cluster:
         query = urlencode([*parameters, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
         url = "ws" + self._config.host.removeprefix("http") + path  # http → ws, https → wss
+        # Starting a command has side effects, so it is retried like a write.
         backoff = Backoff(reads=False)
         while True:
             self.requests += 1

@@ -272,6 +272,8 @@ class MeshFleet(Fleet):
 
         Fault changes come in ``reconcile`` requests. A change begins only after Chaos Mesh also confirms it
         or times out.
+
+        ``do`` is the request's name and ``fields`` its content. ``eye`` addresses the agents' monitors.
         """
         if do == "reconcile" and self._mesh is not None:
             self._mesh.take(fields["changes"])

@@ -85,7 +85,10 @@ class ContainerFailures:
         self._signalled[pod_uid, container] |= {identity}
 
     def update_pod(self, item: Json, is_deleted: bool) -> None:
-        """Record the new failures of a pod's containers, other than nodes, from its latest status."""
+        """Record the new failures of a pod's containers, other than nodes, from its latest status.
+
+        The status is kept until the pod is deleted, and its timestamps are passed to the teardown clock.
+        """
         pod = pods.read(item)
         if pod.name.startswith(PULL_POD_PREFIX):
             return
@@ -100,7 +103,7 @@ class ContainerFailures:
             if is_outdated:
                 history.stopped.add(_container_id(status))
             self._examine_exits(item, container, status, history)
-            if not is_outdated:
+            if not is_outdated:  # forget the old image's digest only now, because ``_examine_exits`` reads it
                 history.outdated = None
             self._examine_image(pod, spec, status, history)
         # An eviction or other disruption fails the pod's unfinished containers, once for each pod.
@@ -138,7 +141,7 @@ class ContainerFailures:
         job = Container(first_container_name, kind="job", instance=uid, owner=owner)
         self._active_jobs.pop(uid, None)
         if failure:
-            self._finished_jobs[uid] = False
+            self._finished_jobs[uid] = False  # finished, but not completed
             # Blame the Job's containers that are known to have failed, or else its first container.
             failed_containers = [container for container in self._failed[uid] if container.kind == "job"]
             for container in failed_containers or [job]:
@@ -260,7 +263,10 @@ class ContainerFailures:
         """Record the failures among a container's new exits, except those that Seatrial caused.
 
         A status shows only the last two instances, so exits that were skipped in between are found by
-        counting restarts.
+        counting restarts. The success of an init or one-shot container is recorded too.
+
+        ``item`` is the pod. In ``history``, ``seen`` has the instances whose exits were examined, ``stopped``
+        those that an upgrade stops, and ``outdated`` the digest of the image from before an upgrade.
         """
         current_exit = status.get("state", {}).get("terminated")
         new_exits = _new_exits(status, history)
@@ -322,7 +328,11 @@ class ContainerFailures:
             history.outdated = status.get("imageID", "") if is_gone else None
 
     def _exit_cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
-        """Explain a container's exit: by the runtime's reason or message, or else by its last output."""
+        """Explain a container's exit: by the runtime's reason or message, or else by its last output.
+
+        ``item`` is the pod, and ``record`` the termination record: of the container's latest instance if
+        ``is_current``, and otherwise of the previous one.
+        """
         if not record["exitCode"]:
             return "it must keep running: check its command and its liveness probe"
         # The output is fetched only for a container's first failure, and never for an OOM kill.
@@ -426,7 +436,11 @@ def _new_exits(status: Json, history: _History) -> list[Json]:
 
 
 def _was_shut_down(item: Json, container: Container, record: Json, is_current: bool) -> bool:
-    """Check whether the kubelet stopped a container because its pod was deleted or had finished."""
+    """Check whether the kubelet stopped a container because its pod was deleted or had finished.
+
+    ``item`` is the pod, and ``record`` the container's termination record. ``is_current`` means that the
+    record is of the container's latest instance.
+    """
     metadata, finished_at = item["metadata"], record.get("finishedAt")
     if record.get("reason") == "OOMKilled":
         return False

@@ -116,7 +116,10 @@ class KubernetesDriver(FoundDriver):
         return doctor_checks.examine(place)
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
-        """Repeat discovery, lock the namespace, deploy agents, and attach them to the pods."""
+        """Repeat discovery, lock the namespace, deploy agents, and attach them to the pods.
+
+        Then watch the pods for replacements and for exits of the nodes' containers.
+        """
         self._lease_s, self._on_event = lease_s, on_event
         audit = ExitAudit(self._handle_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
@@ -165,9 +168,9 @@ class KubernetesDriver(FoundDriver):
             self._watcher = None
         leftovers = super().close()
         cleanups = (  # each is None if ``open`` did not create that part
-            self._mesh and self._mesh.end,
-            self._agents and self._agents.remove,
-            self._namespace_lock and self._namespace_lock.release,
+            self._mesh.end if self._mesh else None,
+            self._agents.remove if self._agents else None,
+            self._namespace_lock.release if self._namespace_lock else None,
         )
         for cleanup in cleanups:
             try:
@@ -332,11 +335,14 @@ class KubernetesDriver(FoundDriver):
             time.sleep(0.1)
 
     def _pod_changed(self, name: str, pod: Pod | None) -> None:
-        """Notify the agents that a node's pod has changed; called from a background thread."""
+        """Notify the agents that a node's pod has changed (None: deleted); called from a background thread.
+
+        If no agent can attach to the new pod, a ``problem`` event marks the node as ``unseen``.
+        """
         try:
             if pod is None or pod.host == self.link.host_of(name):
                 # The host is the same. Send its agent the new selector, or None if there is nothing to find.
-                selector = pod and self._find_in(name, pod)
+                selector = self._find_in(name, pod) if pod else None
                 self.link.request("refind", nodes={name: selector or None})
             else:
                 self._move(name, pod)
@@ -352,7 +358,10 @@ class KubernetesDriver(FoundDriver):
             self._on_event({"event": "problem", "at": time.monotonic(), **fields, "unseen": True})
 
     def _move(self, name: str, pod: Pod) -> None:
-        """Hand a node over to its new host, deploying an agent there if needed."""
+        """Hand a node over to its new host, deploying an agent there if needed.
+
+        Deploying takes time, so a ``problem`` event first marks the node as ``unseen``.
+        """
         agents = self._agents
         if agents is None:
             return  # the run ended meanwhile

@@ -137,7 +137,8 @@ def raise_if_locked(cluster: Cluster, namespace: str) -> None:
 def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
     """Return whether the Lease's holder is alive, polling until its next renewal is overdue.
 
-    Raises NetworkError.
+    ``spec`` is the Lease's spec as last read. A renewal is overdue ``LATE_S`` after it was due. Raises
+    NetworkError.
     """
     renewal_interval_s = float(spec.get("leaseDurationSeconds") or 0) / RENEWALS
     deadline = time.monotonic() + renewal_interval_s + LATE_S

@@ -102,7 +102,10 @@ class PodWatcher:
             self._changed(name, pod)
 
     def _assign_pod(self, pod: Pod, *, is_deleted: bool) -> None:
-        """Assign an unassigned pod to a node once it is scheduled, or keep it as a spare."""
+        """Assign an unassigned pod to a node once it is scheduled, or keep it as a spare.
+
+        An assignment replaces the node's previous pod, and is reported to both callbacks.
+        """
         self._spare.pop(pod.uid, None)
         if is_deleted or pod.leaving or not pod.host:
             return

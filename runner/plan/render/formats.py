@@ -266,9 +266,10 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
             for span in overlapping
             if span.start_s <= middle_s and (span.end_s is None or span.end_s > middle_s)
         ]
-        active_count = sum(len(span.units) if span.units is not None else unit_count or 1 for span in active)
+        full_count = max(unit_count, 1)
+        active_count = sum(full_count if span.units is None else len(span.units) for span in active)
         if active_count:
-            bar[column] = "█" if active_count >= max(unit_count, 1) else "▒"
+            bar[column] = "█" if active_count >= full_count else "▒"
         elif has_start:
             bar[column] = "▌"
 
@@ -290,7 +291,8 @@ def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
     rows, estimated_times = list(_merge_phases(phases(plan), plan)), estimated.times()
 
     def format_boundary(at_s: float) -> str:
-        return "~" * (at_s in estimated_times) + descriptions.format_time(at_s)
+        marker = "~" if at_s in estimated_times else ""
+        return marker + descriptions.format_time(at_s)
 
     if estimated_times:
         yield "  (~ marks an estimated time; faults may overlap differently in the run)"

@@ -99,7 +99,10 @@ def svg(plan: Plan) -> str:
 
 
 def _grid(horizon: float, height: int, x_of: Columns) -> Iterator[str]:
-    """Yield the grid lines and their time labels, at round intervals at least 70 pixels apart."""
+    """Yield the grid lines and their time labels, at round intervals at least 70 pixels apart.
+
+    ``horizon`` is the time at the right edge, and ``x_of`` converts a time to an x coordinate.
+    """
     interval_s = next(
         candidate
         for candidate in descriptions.tick_intervals()
@@ -124,7 +127,8 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
 def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x_of: Columns) -> Iterator[str]:
     """Yield a bar for each span of an occurrence, or a triangle for a momentary fault.
 
-    A bar's opacity is the fraction of the fault's units that the span covers.
+    A bar's opacity is the fraction of the fault's nodes or links that the span covers. ``y`` is the top of
+    the lane, ``horizon`` the time at the right edge, and ``x_of`` converts a time to an x coordinate.
     """
     colour = next(
         (claim_colour for claim, claim_colour in COLOURS.items() if claim in occurrence.fault.claims()), OTHER
@@ -152,7 +156,10 @@ def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x_of: Columns) 
 
 
 def _component_lane(plan: Plan, y: int, horizon: float, x_of: Columns) -> Iterator[str]:
-    """Yield a box for each phase, coloured by whether the network is whole, split or without a quorum."""
+    """Yield a box for each phase, coloured by whether the network is whole, split or without a quorum.
+
+    ``y`` is the top of the lane, ``horizon`` the time at the right edge, and ``x_of`` converts a time to x.
+    """
     for phase in phases(plan):
         left, right = x_of(phase.start_s), x_of(horizon if phase.end_s is None else phase.end_s)
         css_class = "none"

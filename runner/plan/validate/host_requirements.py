@@ -204,7 +204,7 @@ def _missing_reason(requirement: str, capabilities: Mapping[str, Any]) -> str:
         [capability for capability in names if capabilities.get(capability, spec.assumed) is not True]
         for names in spec.by
     ]
-    if not all(missing):
+    if any(not names for names in missing):
         return ""
     reasons = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in missing for name in names]
     return f"{'; '.join(reasons)}; {spec.remedy}"

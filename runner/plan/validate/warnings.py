@@ -97,13 +97,16 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
             if occurrence.fault.momentary
             else _no_op_effect(plan, occurrence, times, compares_shaping)
         )
-        if reason or (reason := _no_op_upgrade(plan, occurrence)):
+        if not reason:
+            reason = _no_op_upgrade(plan, occurrence)
+        if reason:
             yield f"{occurrence.name}: the fault has no effect: {reason}"
 
 
 def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
     """Return why a momentary fault has no effect on any of its targets, or an empty string."""
     for span in occurrence.spans:
+        # The network just before the event.
         before = model_at(plan, span.start_s - 1e-6)
         down = {node for node in before.nodes if before.status_of(node).status is Status.DOWN}
         waiting = waiting_nodes(plan.scenario) - set(before.nodes)
@@ -197,7 +200,10 @@ def _equivalent(model: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
 
 
 def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
-    """Yield the comparable parts of a model: its node conditions by kind, then its link conditions."""
+    """Yield the comparable parts of a model: its node conditions by kind, then its link conditions.
+
+    Without ``shaped``, the link conditions are only the cuts.
+    """
     all_nodes = set(model.nodes)
     for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
         yield {

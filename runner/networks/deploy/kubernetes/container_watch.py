@@ -78,10 +78,12 @@ class ContainerWatch:
         # After a long wait, the watches may again have changes pending.
         if time.monotonic() - settle_start > _QUIET_S:
             self._catch_up()
+        # A run that ends early (abandoned) has cut the wait short, so these results are not final.
         for container, cause in unstarted:
             self._ledger.failed(container, code=None, text=cause, may_retry=backend.is_abandoned())
         for container in running:
             self._ledger.unfinished(container, is_cut_short=backend.is_abandoned())
+        # ``begin_teardown`` waits until then, so that whole-second timestamps show which exits preceded it.
         self._quiet_until = settle_start + _QUIET_S
 
     def begin_teardown(self) -> None:

@@ -82,7 +82,11 @@ class DeployedPods(KubernetesDriver):
         return super().close()
 
     def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:
-        """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError."""
+        """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError.
+
+        The pod's output is saved to the node's log first. ``wipe`` also deletes the pod and its data, and the
+        result then says whether all data is gone.
+        """
         namespace, result = self.installation.namespace, Replacement()
         self._images[node] = image
         self._not_started.discard(node)
@@ -141,6 +145,7 @@ class DeployedPods(KubernetesDriver):
         """Return whether the node's latest container has the digest of the image that it must run."""
         container = workloads.node_container(group_of(self.network, node), pod)
         _, digest = pods.read(pod).images.get(container["name"], ("", ""))
+        # If no digest was recorded for the image, any started container counts.
         expected = self.installation.digests.get(self._image_of(node), digest)
         # Compare only the hashes, which follow the last colon.
         return bool(digest) and digest.rpartition(":")[2] == expected.rpartition(":")[2]
@@ -223,7 +228,10 @@ class DeployedPods(KubernetesDriver):
         )
 
     def _handle_event(self, event: Event) -> None:
-        """Track signals, upgrades and wipes from an agent's event, then pass the event on."""
+        """Track signals, upgrades and wipes from an agent's event, then pass the event on.
+
+        A node that is found running on another host also gets a ``started`` event.
+        """
         node = event.get("node", "")
         if event["event"] == "signalled" and self._container_watch:
             self._container_watch.failures.signalled(event["pod"], event["container"], event["id"])

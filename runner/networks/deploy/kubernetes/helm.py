@@ -59,6 +59,8 @@ class Helm:
     ) -> str:
         """Run a Helm command, and return its stdout.
 
+        ``meanwhile`` is called repeatedly while Helm runs.
+
         ``waits`` multiplies the timeout, for a command that waits for several hooks in turn. ``plugins`` is
         the folder of the post-renderer plug-in, if one is used.
 

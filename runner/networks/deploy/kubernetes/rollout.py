@@ -107,9 +107,8 @@ class Rollout:
             states = _states(latest)
             if "Failed" in states:
                 own_pods = [item for item in items if pods.read(item).workload == (kind, name)]
-                raise NetworkError(
-                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, pod) for pod in own_pods[:1])])
-                )
+                cause = f": {explain(namespace, own_pods[0])}" if own_pods else ""
+                raise NetworkError(f"{kind}/{name} failed{cause}")
             if states & {"Complete", "Succeeded"}:
                 return ""
             if not current:

@@ -126,9 +126,8 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
         if not group_workloads:
             text = "'waits' and 'versions' need a StatefulSet, Deployment or Pod in the manifests"
             raise Missing(text, group=group.name)
-        for container in (
-            spec for workload in group_workloads for spec in pods.containers_of(workload.template)
-        ):
+        containers = (spec for workload in group_workloads for spec in pods.containers_of(workload.template))
+        for container in containers:
             image = container["image"].removesuffix(pods.HELD)
             # Kubernetes derives the default pull policy from the tag, which the suffix hides.
             is_latest = image.endswith(":latest") or ":" not in image.rpartition("/")[2]
