@@ -17,5 +17,5 @@ def test_mount_point_keeps_its_spaces_and_non_ascii_characters(written, point, t
     assert list_mounts(str(table)) == [Mount("/", point, "ext4", ["rw", "sync"])]
 
 
-def test_only_a_mount_point_has_a_mount(tmp_path):
+def test_mount_lookup_returns_none_for_a_path_that_is_not_a_mount_point(tmp_path):
     assert (mount_at("/proc").file_system, mount_at(str(tmp_path))) == ("proc", None)

@@ -135,7 +135,7 @@ FULL_ONLY = (
     "cluster/test_cluster.py",
     *(
         f"cluster/test_deploy.py::test_{name}_"
-        for name in ("gate", "signal", "failure", "helm", "in_cluster")
+        for name in ("gate", "heal_removes", "failure", "helm", "in_cluster")
     ),
     *(
         f"cluster/test_helm.py::test_{name}_"
@@ -188,7 +188,7 @@ FULL_ONLY = (
     ),
     *starting(
         "system/test_chaostoolkit.py",
-        "dry_run bug_fails signal_ abort_fails sigterm_ network_started control_schedules "
+        "dry_run known_bug_fails signal_ abort_fails sigterm_ network_started control_schedules "
         "step_that_matches handwritten",
     ),
     *starting(
@@ -197,7 +197,7 @@ FULL_ONLY = (
     ),
     *starting(
         "system/test_churn_and_upgrade.py",
-        "roll_advances node_ successive partial departed joining churn_rate",
+        "rolling_upgrade_advances node_ successive partial departed joining churn_rate",
     ),
     *starting("system/test_cloud_hosts.py", "pause_and_kill heal_uses doctor"),
     *starting(
@@ -207,11 +207,11 @@ FULL_ONLY = (
     *starting("system/test_interruption.py", "sigterm_ sigint_before second_sigint sigkill_of_both"),
     *starting(
         "system/test_manual_injection.py",
-        "exec_ invalid_inject injected_step await_request up_does_not concurrent_networks a_run_that_held",
+        "exec_ invalid_inject injected_step await_request up_command concurrent_networks a_run_that_held",
     ),
     *starting(
         "system/test_scenario_language.py",
-        "roll_ until_ onset_ a_flap standby supervisor kill_with_wipe saved_setup where_leader",
+        "roll_ fault_ends onset_ a_flap standby supervisor kill_with_wipe saved_setup leader_filter",
     ),
     "system/test_ssh_host_failures.py::test_heal_restores",
     *starting("system/test_unprivileged_user.py", "custom_node activities checkout"),

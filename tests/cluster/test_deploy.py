@@ -106,7 +106,7 @@ def test_gate_refuses_a_faulty_image(project: Project) -> None:
     assert "headless" in project.call(*project.gate(FAULTY, 1), code=1)
 
 
-def test_signal_sigint_makes_a_gate_remove_its_namespaces(project: Project) -> None:
+def test_gate_removes_its_namespaces_on_sigint(project: Project) -> None:
     gate = project.start(*project.gate(GOOD, 3))
     wait_until(lambda: project.admin.list(api.PODS, labels="app=etcd")[0], gate)
     gate.send_signal(signal.SIGINT)
@@ -114,7 +114,7 @@ def test_signal_sigint_makes_a_gate_remove_its_namespaces(project: Project) -> N
     assert gate.returncode == 4, output
 
 
-def test_signal_sigkill_leaves_a_namespace_that_heal_then_removes(project: Project) -> None:
+def test_heal_removes_the_namespace_of_a_run_killed_with_sigkill(project: Project) -> None:
     run = project.start(*RUN)
     wait_until(lambda: any(event["state"] for event in project.events("model")), run)
     run.kill()

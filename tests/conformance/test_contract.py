@@ -189,7 +189,7 @@ def test_timestamps_use_the_runners_clock_within_the_stated_error(session, bench
     assert began["at"] - began["wanted"] < SLACK_S
 
 
-def test_began_event_spans_the_earliest_start_to_the_latest_finish_of_all_hosts(session, bench):
+def test_change_start_event_reports_the_earliest_start_and_latest_finish_of_all_hosts(session, bench):
     left, right = bench.names[:2], bench.names[2:]
     began = session.change(cut(session, left, right).with_cut(right, left))
     assert set(began["hosts"]) == set(session.driver.link.clocks())

@@ -134,7 +134,7 @@ def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
 
 
 @on("local")
-def test_the_released_grpc_relay_forwards_calls_and_reports_its_own_delay_as_relay_late(
+def test_legacy_grpc_relay_forwards_calls_and_attributes_a_timeout_to_its_own_delay(
     sessions, tmp_path, monkeypatch
 ):
     node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0

@@ -111,7 +111,7 @@ def test_skew_and_its_updates_carry_across_fork_and_exec(result_of: Of) -> None:
     assert seen["restored"] is True
 
 
-def test_process_adopted_before_exec_starts_with_a_skewed_clock(result_of: Of) -> None:
+def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(result_of: Of) -> None:
     seen = result_of("adopting")
     assert (seen["pids"], seen["problems"], seen["ended"]) == (True, [], 0)
     assert len(seen["seen"]) == 2

@@ -200,7 +200,7 @@ def test_upgrade_requires_a_valid_target_version(written):
 
 @settings(max_examples=30)
 @given(st.integers(0, 20), st.sampled_from([{"leave": "6/m"}, {"leave": "6/m", "join": "3/m"}]))
-def test_churn_removes_one_node_permanently_for_each_leave_without_a_join(seed, written):
+def test_churn_removes_as_many_nodes_permanently_as_leaves_exceed_joins(seed, written):
     one = fault("churn", written)
     chosen = one.choose(pool(20, seed, lasting_s=60.0))
     for_good = [n for n, _, until in one.moments(chosen) if until is None]

@@ -101,7 +101,7 @@ def test_bounds_round_trip(text):
     assert re.fullmatch(f.BOUND, text)
 
 
-def test_a_bound_may_be_negated():
+def test_bound_parser_accepts_negation_and_rejects_an_incomplete_comparison():
     assert f.parse_bound({"not": "leader"}) == f.Bound("leader", negated=True)
     assert str(f.parse_bound({"not": {"not": "leader"}})) == "leader"
     with pytest.raises(PydanticCustomError):

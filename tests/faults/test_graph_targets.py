@@ -52,7 +52,7 @@ def test_a_partition_side_can_be_selected_by_node_degree():
     assert chosen.sides["a"] == ("n4", "n6")
 
 
-def test_min_cut_puts_stopped_nodes_on_the_big_side():
+def test_min_cut_partition_assigns_stopped_nodes_to_the_larger_side():
     sides = choose(BARBELL, "partition", {"shape": "min_cut", "graph": "mesh"}, count=10, name="mesh").sides
     assert len(sides["small"]) == 4
     assert "n10" in sides["big"]
@@ -96,6 +96,6 @@ def test_invalid_graph_selectors_are_reported_before_the_run(fault, message):
 
 
 @pytest.mark.parametrize("selector", [{"by": "cut_vertex"}, {"where": "restarts"}])
-def test_node_lists_for_start_commands_cannot_depend_on_observations(selector):
+def test_node_list_in_a_start_command_cannot_use_a_selector_that_needs_running_nodes(selector):
     (problem,) = problems({"run": ["node", "$hubs"], "lists": {"hubs": {**selector, "each": "$address"}}})
     assert "before the nodes start" in str(problem)

@@ -36,7 +36,7 @@ def test_value_that_matches_no_node_is_not_a_reference(value):
     assert resolve_node_reference("leader", reported_facts(value), ADDRESSES) == {}
 
 
-def test_number_that_matches_a_node_id_is_a_reference():
+def test_numeric_leader_fact_resolves_to_the_node_with_that_id():
     assert resolve_node_reference("leader", reported_facts(77), ADDRESSES) == {
         "e1": False,
         "e2": False,
@@ -56,7 +56,7 @@ def test_id_shared_by_two_nodes_resolves_to_neither():
     assert resolve_node_reference("leader", both, ADDRESSES) == {}
 
 
-def test_where_selects_the_node_that_a_fact_refers_to():
+def test_where_filter_selects_the_node_named_by_the_leader_fact():
     nodes = tuple(NodeInfo(n, "e", i, address=a) for i, (n, a) in enumerate(ADDRESSES.items(), 1))
 
     def hit(facts, where):

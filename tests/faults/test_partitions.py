@@ -80,7 +80,7 @@ def test_majorities_ring_gives_each_node_a_different_majority(size, seed):
     assert len(model.components()) == 1
 
 
-def test_ring_applied_to_one_node_cuts_its_links_in_both_directions():
+def test_ring_partition_applied_to_one_node_cuts_its_link_in_both_directions():
     one = fault("partition", "majorities_ring")
     chosen = one.choose(pool(6))
     model = one.effect(NetworkModel(chosen.targets), Hit(chosen, 0, frozenset({"n1"})))
@@ -120,7 +120,7 @@ def test_untargeted_nodes_are_bridges_in_a_ring():
     assert chosen.sides["bridge"] == ("n6", "n7", "n8")
 
 
-def test_waiting_nodes_join_the_last_side_and_already_faulted_nodes_are_included():
+def test_partition_includes_faulted_nodes_and_puts_unstarted_nodes_on_the_last_side():
     found = sides("halves", 6, absent=frozenset({"n6"}), busy=frozenset({"n1", "n2", "n3"}))
     assert "n6" in found["b"]
     assert len(found["a"]) in (2, 3)

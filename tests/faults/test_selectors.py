@@ -110,7 +110,7 @@ def test_where_filter_error_explains_incomparable_values():
         select(selector(where="height > 3"), pool(2, facts=facts))
 
 
-def test_picking_one_node_out_of_one_is_allowed():
+def test_selector_can_pick_one_node_from_a_single_candidate():
     assert select(selector(of="n1", pick=1), pool(3)) == ("n1",)
 
 

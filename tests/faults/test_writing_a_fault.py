@@ -18,7 +18,7 @@ from runner.plan.render.formats import text
 from runner.scenario.loader import load
 
 
-def test_the_scenario_is_read_and_planned():
+def test_scenario_with_a_custom_fault_loads_and_is_planned():
     loaded = load(Path(__file__).with_name("deaf.yaml"))
     assert loaded.scenario is not None, loaded.problems
     plan = make(loaded.scenario, describe_nodes(loaded.scenario.network), 1)
@@ -33,7 +33,7 @@ from faults.conditions.largest_packet import LargestPacket
 from faults.model import NetworkModel
 
 
-def test_the_model_folds_the_condition_and_states_carry_it():
+def test_custom_conditions_merge_in_the_model_and_round_trip_through_its_description():
     model = NetworkModel(("n1", "n2"))
     for size in (1400, 1280, 1500):
         model = model.with_nodes(["n1"], LargestPacket(size))

@@ -66,7 +66,7 @@ def test_peers_are_matched_by_address_although_the_identity_route_fails():
     assert peers == [{"cl2"}, {"cl3"}, {"cl4"}]
 
 
-def test_probe_accepts_a_geth_without_total_difficulty():
+def test_probe_accepts_a_geth_response_without_the_total_difficulty_field():
     ask, client = preset("geth").queries[0], MagicMock()
     query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), spec=ask)
     body = json.dumps(RESPONSES["healthy", "eth_getBlockByNumber latest"]["body"])

@@ -47,7 +47,7 @@ def test_verify_accepts_an_unmodified_signed_gate_and_lists_files_outside_its_ma
     assert called(*words) == 1
 
 
-def test_the_signed_gate_is_a_baseline_in_another_checkout(stored):
+def test_stored_signed_gate_can_serve_as_a_baseline_in_another_checkout(stored):
     gate = read_gate(stored / "gate.yaml").gate
     baseline = baselines.read(baselines.locate("last", gate, stored / "gate"))
     assert baselines.warnings(gate, baseline) == []

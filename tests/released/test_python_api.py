@@ -70,13 +70,13 @@ def test_every_public_definition_of_the_last_release_can_still_be_used():
     assert {" ".join(row[:2]): why for row in definitions if (why := incompatibility(*row))} == {}
 
 
-def test_released_shaped_blocks_method_groups_nodes_regardless_of_cuts():
+def test_legacy_shaped_blocks_method_groups_nodes_by_link_condition_and_ignores_cuts():
     slow = LinkCondition(delay_s=0.1)
     model = NetworkModel(("a", "b", "c")).with_link(["a"], ["b", "c"], slow).with_cut(["a"], ["b"])
     assert model.shaped_blocks() == (({"a"}, {"b", "c"}), {(0, 1): slow})
 
 
-def test_a_wiped_node_restarts_even_if_its_driver_lacks_the_set_up_again_method():
+def test_wiped_node_restarts_with_a_legacy_driver_that_cannot_repeat_setup():
     network = load("seatrial: 1\nnetwork: {driver: local, nodes: {count: 1, run: [node]}}").scenario.network
     failures = []
     readiness = Readiness(SimpleNamespace(network=network), None, print, failures.append)
@@ -87,7 +87,7 @@ def test_a_wiped_node_restarts_even_if_its_driver_lacks_the_set_up_again_method(
     assert failures == []
 
 
-def test_leftovers_are_read_whether_or_not_the_transport_method_takes_a_timeout():
+def test_leftover_faults_are_read_from_transports_with_or_without_a_timeout_parameter():
     assert leftovers(SimpleNamespace(left=lambda: ["a cut"]), 5) == ["a cut"]
     assert leftovers(SimpleNamespace(left=lambda within_s: [f"after {within_s} s"]), 5) == ["after 5 s"]
 

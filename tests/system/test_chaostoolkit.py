@@ -133,7 +133,7 @@ HANGS = (
 )
 
 
-def test_bug_fails_the_experiment_with_the_during_method_only_strategy(chaos, scenario):
+def test_known_bug_fails_an_experiment_that_checks_its_hypothesis_only_during_the_method(chaos, scenario):
     """Chaos Toolkit does not wait for expectations that are not yet due, and would report success."""
     live = chaos(scenario(HANGS, network=BUG), "--hypothesis-strategy", "during-method-only")
     ended = live.end()
@@ -315,7 +315,7 @@ def test_experiment_fails_if_its_fault_cannot_be_injected(chaos, up, documented)
         assert "the action 'split' failed: a step named 'split' already exists" in result["reason"]
 
 
-def test_control_schedules_steps_in_advance_on_an_existing_network(chaos, up):
+def test_control_schedules_simultaneous_steps_together_even_if_an_action_is_called_late(chaos, up):
     """Both steps have the same start time, but Chaos Toolkit calls the second action late."""
     method = [
         action("cut", "partition", name="split", shape="halves", for_="1s", at="500ms"),

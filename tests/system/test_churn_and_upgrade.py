@@ -46,7 +46,9 @@ def test_rolling_upgrade_and_rollback_are_verified(trial, scenario):
     ]
 
 
-def test_roll_advances_when_the_previous_node_is_up_not_when_it_rolls_back(trial, scenario):
+def test_rolling_upgrade_advances_when_the_previous_node_is_up_without_waiting_for_its_rollback(
+    trial, scenario
+):
     text = (
         "timeline:\n  - {at: 500ms, for: 6s, upgrade: {of: [s1, s2], to: v2}, roll: {next: up, within: 10s}, name: up}\n"
         "expect: [{before: faults, that: up}]\n"

@@ -267,7 +267,7 @@ def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path)
 
 
 @pytest.mark.parametrize("has_public_addresses", [True, False])
-def test_an_expectation_on_a_live_network_does_not_hold_before_nat_bypass_is_ruled_out(
+def test_live_expectation_does_not_hold_until_a_nat_bypass_is_ruled_out(
     nodes, network, tmp_path, has_public_addresses
 ):
     for host in () if has_public_addresses else network["inventory"]:

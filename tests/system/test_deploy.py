@@ -88,9 +88,7 @@ def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
     assert leftovers(docker, tmp_path) == []
 
 
-def test_a_node_crash_during_deployment_is_reported_and_keep_failed_keeps_the_network(
-    docker, trial, tmp_path
-):
+def test_node_crash_during_deployment_is_reported_and_the_failed_network_can_be_kept(docker, trial, tmp_path):
     crashing = {**SERVICE, "command": ["sh", "-c", "echo bad genesis; exit 3"]}
     running = trial(write(tmp_path, {"services": {"one": crashing}}, LONG_PAUSE), "--keep-failed")
     result = running.end(WITHIN_S)

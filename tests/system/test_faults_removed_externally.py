@@ -168,7 +168,7 @@ def test_fault_is_unverified_if_the_monitor_process_is_killed(trial, scenario):
     assert all(e["verdict"] == "unknown" for e in ended.verdict["expectations"])
 
 
-def test_run_aborts_when_no_samples_arrive_within_the_blind_limit(trial, scenario):
+def test_run_aborts_if_the_agents_send_no_samples_for_too_long(trial, scenario):
     live = trial(
         scenario(
             "limits: {blind: 2s}\ntimeline:\n  - {at: 1s, for: 60s, partition: halves, name: split}\nexpect: [{before: faults, that: up}]\n"

@@ -124,7 +124,7 @@ def test_invalid_inject_exits_2_and_the_network_keeps_running(up, words, message
     assert up.process.poll() is None
 
 
-def test_up_does_not_run_the_scenario_timeline(up):
+def test_up_command_does_not_run_the_scenario_timeline(up):
     assert all(e["step"].startswith(("injected", "nap", "crash", "later")) for e in up.events("step"))
 
 
@@ -185,7 +185,7 @@ def test_down_stops_the_network_and_leaves_nothing_behind(trial, scenario):
     assert "no live network" in again.err
 
 
-def test_keep_on_violation_keeps_a_violated_runs_network_up_until_a_signal(trial, scenario):
+def test_network_of_a_violated_run_can_be_kept_running_until_a_signal(trial, scenario):
     rest = CRASH + "expect:\n  - {always: height > 9999}\n"
     live = trial(scenario(rest), "--keep-on-violation", "--json")
     live.wait_event("kept")

@@ -31,7 +31,7 @@ def proved(ended) -> bool:
     return all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
 
 
-def test_fault_with_duration_rest_is_healed_after_the_last_window(trial, scenario):
+def test_permanent_fault_is_healed_after_the_last_expectation_window(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: rest, isolate: s1, name: alone}\n"
@@ -49,7 +49,7 @@ def test_fault_with_duration_rest_is_healed_after_the_last_window(trial, scenari
     assert live.events("end")[0]["t"] - live.events("steady")[0]["zero"] < 8
 
 
-def test_until_ends_a_fault_early_and_for_is_the_maximum_duration(trial, scenario):
+def test_fault_ends_when_its_stop_condition_is_met_or_its_duration_expires(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -67,7 +67,7 @@ def test_until_ends_a_fault_early_and_for_is_the_maximum_duration(trial, scenari
     assert proved(ended)
 
 
-def test_when_triggers_a_step_and_where_selects_targets_at_start_time(trial, scenario):
+def test_step_starts_on_its_trigger_condition_and_filters_targets_at_start_time(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -220,7 +220,7 @@ def test_a_flapping_fault_is_reported_as_one_fault_with_several_intervals(trial,
     assert all(i["leaked_s"] < 0.5 for i in times)
 
 
-def test_repeat_with_redraw_varies_targets_and_judges_each_occurrence(trial, scenario):
+def test_repeated_step_can_reselect_its_targets_and_each_occurrence_is_judged(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 500ms, repeat: {times: 4, every: 3s, redraw: true},"
@@ -336,7 +336,7 @@ def test_saved_setup_values_lists_and_copied_files_are_available_to_nodes(trial,
     assert len(log_text) == 4, "and again after the kill"
 
 
-def test_where_leader_targets_the_node_named_by_the_leader_fact(trial, scenario):
+def test_leader_filter_targets_the_node_named_by_the_leader_fact(trial, scenario):
     """Each node reports the ID of the node that it considers the leader."""
     answer = 'cd $data && echo "{\\"id\\": \\"id-of-$name\\", \\"leader\\": \\"id-of-s2\\"}" > status'
     live = trial(

@@ -63,7 +63,7 @@ def scenario(network, rest):
     return loaded.scenario
 
 
-def test_cuts_between_hosts_are_proved_and_healed(network, tmp_path):
+def test_partitions_between_hosts_are_verified_and_healed(network, tmp_path):
     before = network.snapshot()
     outcome = run_scenario(
         scenario(network, SPLIT), out=tmp_path / "runs", options=RunOptions(early="decided")

@@ -126,7 +126,7 @@ def assert_correct(script, visibility, expectation):
     assert not [f"{name}: {result}" for name, result in broken_properties([run])]
 
 
-def test_rewritten_blocks_never_hold_when_the_block_audit_fails(monkeypatch):
+def test_verdict_is_not_held_if_blocks_were_rewritten_and_the_block_audit_failed(monkeypatch):
     fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rewrite", NODES, 20, 31)
     script = Script("chain", NODES, 7, 30, fault, (defect,), block_ticks=1)
     view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 9, 31),))
@@ -242,7 +242,7 @@ def test_propagation_has_not_recovered_while_a_restarted_node_receives_nothing()
     )
 
 
-def test_udp_edges_that_form_during_a_sampling_gap_do_not_miss_the_deadline():
+def test_udp_connections_formed_during_a_sampling_gap_cause_no_wrong_verdict():
     nodes = (*NODES, "n4", "n5")
     script = Script("graph", nodes, 4, 24, Episode("pause", ("n5",), 6, 12), udp=True)
     view = Visibility(Queries("graph"), (Episode("no samples", nodes, 8, 16),))

@@ -168,7 +168,7 @@ def test_entry_with_a_landing_pad_branches_to_the_stub_and_back() -> None:
     assert patch.trampoline == words(PACIASP, adr) + branch(0x308, 16) + words(0)
 
 
-def test_unrelocatable_entry_falls_back_to_a_system_call() -> None:
+def test_patch_uses_a_system_call_stub_if_the_function_entry_cannot_be_relocated() -> None:
     image = words(PACIASP, 0x94000010, NOP, RET).ljust(0x400, b"\0")
     patch = AARCH64.enter(image, HookLayout(0, 16, 0x200, 0x300, 169))
     assert patch.trampoline == syscall_stub(169) + words(0)

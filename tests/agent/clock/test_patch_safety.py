@@ -263,7 +263,7 @@ def test_thread_stopped_inside_the_patched_bytes_is_relocated(
     assert wrong == 0
 
 
-def test_process_in_mid_exec_is_not_mistaken_for_one_without_a_vdso(run) -> None:
+def test_inspecting_a_process_during_exec_does_not_report_a_missing_vdso(run) -> None:
     node = run("sh", "-c", 'exec sh -c "$0" "$0"', 'exec sh -c "$0" "$0"')
     until = time.monotonic() + 1
     while time.monotonic() < until:

@@ -113,9 +113,7 @@ def test_an_observers_command_is_excluded_from_the_nodes_clock_skew(
     assert_all_clocks(auxiliary.ask(), Line())
 
 
-def test_clock_measurement_omits_an_observer_command_that_is_listed_as_a_node_process(
-    folder: Path, run
-) -> None:
+def test_clock_measurement_skips_the_process_of_an_observer_command(folder: Path, run) -> None:
     node, auxiliary = run(compiled(folder, "shows")), run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     service = TracerService()
     try:
@@ -255,7 +253,9 @@ def test_double_forked_children_are_found_and_restored(clock_tracer: Keeper, run
             os.kill(pid, signal.SIGKILL)
 
 
-def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, clock_tracer: Keeper) -> None:
+def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(
+    folder: Path, clock_tracer: Keeper
+) -> None:
     """Start the process as the agent starts a node: fork, wait on a pipe, exec."""
     program = compiled(folder, "shows")
     gate, out = os.pipe(), os.pipe()

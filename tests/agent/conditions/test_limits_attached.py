@@ -172,7 +172,7 @@ def test_disk_that_was_already_full_is_not_reported_as_a_lapse(
     assert [event for event in alone.events if event["event"] == "lapsed"] == []
 
 
-def test_ballast_file_counts_as_deleted_only_after_it_was_written(disk: Path) -> None:
+def test_disk_filler_file_is_not_reported_as_deleted_before_it_has_been_written(disk: Path) -> None:
     loop, errors = Loop(), []
     ballast = Ballast(loop, str(disk), "test")
     assert not ballast.was_deleted()

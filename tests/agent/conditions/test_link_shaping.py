@@ -248,7 +248,7 @@ def test_changing_impairments_neither_drops_nor_reorders_queued_packets(wires: W
     assert seen[0].overtaken <= 0.01
 
 
-def test_healing_lets_waiting_packets_arrive(wires: Wires) -> None:
+def test_healing_a_delay_fault_does_not_drop_queued_packets(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.4}))
     a, b = wires.sockets["n1"], wires.sockets["n2"]
     for i in range(50):

@@ -274,7 +274,7 @@ def test_partition_survives_the_replacement_of_all_containers_at_once(agent: Fou
 
 
 @pytest.mark.root
-def test_container_detached_from_its_node_is_restored_to_its_original_state(agent: FoundAgent) -> None:
+def test_faults_are_removed_from_a_container_that_no_longer_belongs_to_a_node(agent: FoundAgent) -> None:
     """The container of n1 keeps running while detached, and is then attached to the node again."""
     with FakeContainers(3) as network:
         before = network.snapshot()
@@ -344,7 +344,9 @@ def test_undo_record_restarts_the_container_after_the_agent_is_killed(agent: Fou
 
 @pytest.mark.root
 @pytest.mark.parametrize(("error", "is_left"), [("the engine is down", True), ("No such container", False)])
-def test_failed_restart_command_is_reported_with_any_leftovers(agent: FoundAgent, error, is_left) -> None:
+def test_failed_restart_command_is_reported_and_listed_as_a_leftover_if_the_node_stays_down(
+    agent: FoundAgent, error, is_left
+) -> None:
     with FakeContainers(1) as network:
         back = ["sh", "-c", f"echo first; echo {error} >&2; exit 1"]
         agent.ask("attach", nodes=described(network, "n1", back=back))

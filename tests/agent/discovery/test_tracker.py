@@ -106,7 +106,7 @@ def test_supervised_node_with_a_run_command_is_left_to_its_supervisor_after_heal
     assert not [e for e in agent.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_late_supervisor_takes_over_from_the_process_that_the_agent_started(
+def test_node_restarted_by_the_agent_is_stopped_when_its_supervisor_starts_a_replacement(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))

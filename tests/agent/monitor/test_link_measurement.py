@@ -198,7 +198,7 @@ def test_only_packets_that_arrive_before_an_earlier_one_count_as_reordered():
     assert flow.statistics(())["reordered"] == 2
 
 
-def test_delays_read_in_a_stall_are_excluded_and_too_many_cause_a_warning():
+def test_delay_statistics_exclude_samples_from_a_monitor_stall_and_warn_if_too_few_remain():
     flow = Flow(0, "a", "b", sent=5)
     for number, arrival in enumerate((1.0, 2.0, 3.0, 4.0, 5.0)):
         head = HEAD.pack(b"marked!!", 0, number, arrival - (0.5 if number > 3 else 0.1))

@@ -257,7 +257,7 @@ def test_socket_graph_matches_the_open_connections_and_listeners(lab, monitor):
         sock.close()
 
 
-def test_edge_idle_time_is_that_of_the_idler_end_of_its_most_active_connection():
+def test_edge_reports_the_idle_time_of_its_most_recently_used_connection():
     nodes = {i: WatchedNode(f"n{i}", i, address(i), -1, (0, 0)) for i in range(2)}
     a, b = sorted(set(address_ids(nodes.values()).values()))
     ends = {

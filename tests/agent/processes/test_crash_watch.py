@@ -32,7 +32,7 @@ from tests.builders.agent_client import node
         pytest.param(Exit(1, 30, early=False, alone=False), HELPER, id="a CLI call times out"),
     ],
 )
-def test_exit_is_a_crash_if_a_server_ends_the_only_program_fails_or_a_worker_segfaults(ended, kind):
+def test_process_exits_are_classified_as_crashes_by_process_role_and_exit_status(ended, kind):
     assert classify(ended) == kind
 
 
@@ -50,7 +50,9 @@ def server(seconds):
 
 
 @pytest.mark.lab
-def test_server_exit_under_a_wrapper_script_is_a_crash_but_helper_exits_and_kills_are_not(agent):
+def test_crash_watch_reports_a_server_exit_under_a_wrapper_script_but_ignores_helpers_and_injected_kills(
+    agent,
+):
     helper = f"{sys.executable} -S -c 'import time; time.sleep(0.3); 1 / 0'"
     scripts = {
         "once": f"{server(3)}; sleep 999",

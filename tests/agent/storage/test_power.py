@@ -51,7 +51,7 @@ def line(log: Path, number: int) -> str:
     return log.read_text().splitlines()[number - 1]
 
 
-def test_only_synced_data_and_set_up_files_survive_even_if_power_returns_at_once(agent, tmp_path):
+def test_brief_power_loss_keeps_only_synced_data_and_setup_files(agent, tmp_path):
     log = start(agent, tmp_path)
     for cut in (1, 2):
         agent.change(2 * cut, OFF)

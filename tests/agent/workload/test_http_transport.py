@@ -272,7 +272,7 @@ def test_workload_follows_a_node_to_its_new_namespace(lab, monitor):
     assert came_back
 
 
-def test_handed_over_stream_continues_at_the_given_request_number(lab, monitor):
+def test_request_stream_moved_to_another_host_continues_at_the_given_request_number(lab, monitor):
     """Two workloads in one monitor process represent two hosts."""
     start(lab, monitor, 0)
     at = begin(monitor, {"node": "n0", **PUT}, rate=50)

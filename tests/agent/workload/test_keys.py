@@ -79,7 +79,7 @@ K = key(0, 1)
         ({"blocks": [{"items": [K, K]}], "last": K}, 2),
     ],
 )
-def test_a_key_is_counted_once_per_transaction_however_often_it_is_mentioned(block, copies):
+def test_key_is_counted_once_for_each_transaction_that_contains_it(block, copies):
     assert keys_in(json.dumps(block)) == [(0, 1)] * copies
 
 
@@ -108,7 +108,7 @@ def test_invalid_number_ranges_are_rejected(text):
 
 
 @given(st.sets(st.integers(16_300, 16_500)), st.integers(16_300, 16_500), st.integers(0, 200))
-def test_found_keys_contain_a_range_only_if_all_its_keys_were_recorded(numbers, first, length):
+def test_range_of_keys_counts_as_found_only_if_every_key_in_it_was_found(numbers, first, length):
     finds = FoundKeys("n0")
     for number in numbers:
         finds.record_found((1, number))

@@ -272,7 +272,7 @@ def queued(scenario, space, most):
     return ScheduleQueue(scenario, space, 7, Budget(most, None, lambda: 0.0))
 
 
-def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
+def test_search_targets_every_node_before_it_runs_out_of_schedules():
     scenario, space = load(MISSING).scenario, SearchSpace([KILL], 1)
     trials = queued(scenario, space, 3).trials(1, 1)
     plans = [plan_timeline(scenario, space.timeline(schedule), 7)[0] for schedule in trials]
@@ -280,7 +280,9 @@ def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
 
 
 @pytest.mark.parametrize("unsupported", ["", "it requires root"])
-def test_multi_round_trials_target_leaders_and_postpone_wipes(monkeypatch, unsupported):
+def test_multi_round_trials_target_leaders_and_run_disk_wipes_only_in_the_last_round(
+    monkeypatch, unsupported
+):
     monkeypatch.setattr(power, "unsupported_reason", lambda: unsupported)
     scenario = load(Path("scenarios/etcd/load.yaml")).scenario
     space = load_space(None, 3, scenario)
@@ -304,7 +306,7 @@ def test_over_a_fifth_of_generated_schedules_start_a_step_within_a_second_of_a_h
     assert sum(1 < space.generate(rng)[-1].at_s < 2 for _ in range(100)) > 20
 
 
-def test_schedules_that_a_trial_did_not_reach_are_run_later():
+def test_schedules_left_over_from_a_trial_are_queued_again():
     queue = queued(load(MISSING).scenario, SearchSpace([KILL]), 4)
     (first,) = queue.trials(10, 1)
     queue.put_back(rounds_of(first)[1:])
@@ -312,7 +314,7 @@ def test_schedules_that_a_trial_did_not_reach_are_run_later():
 
 
 @pytest.mark.parametrize("needed", [{1}, {9}, {16}, {13, 16}])
-def test_shrinking_finds_the_failing_rounds_and_keeps_the_victims(needed):
+def test_shrinking_keeps_only_the_steps_that_cause_the_failure_and_preserves_their_targets(needed):
     steps = [GeneratedStep(0, (), 0, tag, victims=(f"n{tag}",)) for tag in range(1, 17)]
     found = shrink_schedule(
         in_rounds([steps[n : n + 2] for n in range(0, 16, 2)]),
@@ -427,7 +429,7 @@ def test_failing_schedule_can_be_retargeted_from_a_named_node_to_the_leader():
     ("verified", "expectation", "reasons", "counts"),
     [(9, "held", 1, True), (2, "held", 1, False), (9, "unknown", 1, False), (9, "held", 2, False)],
 )
-def test_a_trial_counts_as_survived_if_most_of_its_faults_were_verified(
+def test_search_counts_an_inconclusive_trial_as_passed_if_most_of_its_faults_were_verified(
     verified, expectation, reasons, counts
 ):
     unverified = FaultVerdict("lag", "link", ("n1",))
@@ -440,7 +442,7 @@ def test_a_trial_counts_as_survived_if_most_of_its_faults_were_verified(
 
 
 @pytest.mark.parametrize(("fact", "gaps"), [("synced", ("fault",)), ("unreported", ("fault", "expectation"))])
-def test_a_trial_counts_as_survived_only_if_all_its_evidence_gaps_concern_faults(fact, gaps):
+def test_search_counts_an_inconclusive_trial_as_passed_only_if_just_fault_evidence_is_missing(fact, gaps):
     journal = journals.Journal(journals.World(journals.names(2)), 40.0)
     journal.split(10, 15, [["n1"], ["n2"]], watched=False)
     verdict = judge(journals.scenario(journals.expect("always", f"{fact} == true")), journal.events())

@@ -12,7 +12,7 @@ def round_of(start, end):
 
 
 @pytest.mark.parametrize(("catches_up_at", "expected"), [(23, None), (31, (1, "n3"))])
-def test_a_node_lags_if_it_has_not_caught_up_when_the_next_schedule_begins(catches_up_at, expected):
+def test_search_detects_a_node_that_has_not_caught_up_before_the_next_round(catches_up_at, expected):
     world = World(names(3))
     world.facts = lambda t, node: {"height": 14 if node == "n3" and 14 < t < catches_up_at else int(t)}
     rounds = [round_of(6, 8), round_of(14, 20), round_of(26, 30)]

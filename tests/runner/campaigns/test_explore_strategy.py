@@ -62,7 +62,7 @@ def space(monkeypatch):
     return load_space(None, 3, store())
 
 
-def test_first_schedule_for_each_long_outage_has_one_step_that_targets_the_leader(space):
+def test_search_first_tries_each_long_outage_as_a_single_fault_on_the_leader(space):
     timelines = [space.timeline(space.generate(random.Random(1), first=n)) for n in sorted(space.outages)]
     assert [kinds(timeline) for timeline in timelines] == [{"kill"}, {"isolate"}, {"pause"}, {"fsync"}]
     assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
@@ -97,12 +97,12 @@ def test_a_wipe_runs_in_the_last_round_of_a_full_length_trial():
     assert ["restart" in kinds(space.timeline(steps)) for steps in rounds_of(trial)] == [False] * 3 + [True]
 
 
-def test_a_schedule_marked_as_aged_starts_after_the_minimum_network_age():
+def test_schedule_that_needs_an_aged_network_starts_after_the_minimum_network_age():
     steps = (GeneratedStep(0, (), 0, 1, aged=True), GeneratedStep(0, (), 0.5, 2, aged=True))
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
 
 
-def test_search_keeps_injecting_a_default_wipe_fault_and_reports_its_finding_unshrunk(tmp_path):
+def test_search_reports_a_failure_caused_by_a_default_wipe_fault_without_shrinking_it_and_continues(tmp_path):
     steps = [{"restart": {"pick": 1, "wipe": True}}, KILL]
     space = SearchSpace(steps, 2, defaults=frozenset({0, 1}))
     one = Scripted(load(MISSING).scenario, space, tmp_path, 7)
@@ -180,7 +180,7 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("aged", [False, True])
-def test_trial_and_finding_files_include_a_disk_sync_only_for_an_aged_schedule(tmp_path, aged):
+def test_generated_scenarios_include_a_disk_sync_only_if_the_schedule_needs_an_aged_network(tmp_path, aged):
     runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)
     runner.breaks, runner.tried = lambda steps, before: True, Counter()
     schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)

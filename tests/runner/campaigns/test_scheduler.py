@@ -147,12 +147,12 @@ def test_timed_out_reset_is_killed_with_its_children(run, tmp_path):
     _until(lambda: not _runs(started))
 
 
-def test_a_gate_that_ends_on_a_refused_trial_reports_the_cause_of_the_refusal(run):
+def test_gate_reports_the_setup_error_that_prevented_a_trial_from_running(run):
     assert "n1: no such pid file" in run(gate(running("a")), {"a": ["missing"]})[1].ended_by
 
 
 @pytest.mark.parametrize("failure", ["unwell", "missing"])
-def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(run, failure):
+def test_gate_fails_if_the_network_does_not_start_after_a_reset(run, failure):
     definition = gate(running("a", 2), reset=Reset(("true",)))
     decision, scheduler, _ = run(definition, {"a": ["held", failure, "held"]})
     assert decision.answer == "do not launch"
@@ -234,7 +234,7 @@ pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.requ
 @pytest.mark.parametrize(
     ("number", "why"), [(signal.SIGINT, "SIGTERM"), (signal.SIGTERM, "SIGTERM"), (signal.SIGKILL, "SIGTERM")]
 )
-def test_trials_heal_whichever_signal_ends_the_gate_process(tmp_path, number, why):
+def test_running_trials_heal_their_faults_when_a_signal_ends_the_gate_process(tmp_path, number, why):
     marker = tmp_path / "said"
     leader = subprocess.Popen(
         [sys.executable, "-c", LEADER, TRIAL, str(marker)], stdout=subprocess.PIPE, text=True

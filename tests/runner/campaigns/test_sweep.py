@@ -43,7 +43,7 @@ def test_sufficient_trial_budget_selects_all_combinations():
     assert sweep(trials=500).selected_combinations() == sweep().selected_combinations()
 
 
-def test_time_budget_orders_combinations_so_that_the_first_are_representative():
+def test_time_limited_sweep_tries_every_parameter_value_in_its_first_combinations():
     chosen = sweep(time_s=60).selected_combinations()
     assert len(chosen) == 24
     assert len({c["lasting"] for c in chosen[:8]}) == 3

@@ -22,7 +22,7 @@ def test_a_trial_without_a_verdict_is_violated_or_inconclusive_but_never_held(fo
 
 
 @pytest.mark.parametrize(("member", "broken"), [("up", ()), ({"not": "up"}, ("up",))])
-def test_never_rule_judges_each_predicate_of_a_list_separately_including_negation(folder, member, broken):
+def test_never_rule_judges_each_plain_or_negated_predicate_in_a_list_separately(folder, member, broken):
     file = folder / BAD / "scenario.yaml"
     scenario = yaml.safe_load(file.read_text())
     scenario["expect"][-1] = {"always": ["connected", member]}

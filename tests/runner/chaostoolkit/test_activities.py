@@ -317,7 +317,7 @@ def test_missing_chaoslib_is_reported_with_the_install_command(program, tmp_path
     )
 
 
-def test_activities_are_wrapped_by_the_given_controls_but_not_by_controls_in_user_settings(program, tmp_path):
+def test_activities_run_with_the_experiments_controls_but_ignore_controls_in_user_settings(program, tmp_path):
     def control(label, **more):
         provider = {"type": "python", "module": "recording_control", "arguments": {"label": label}}
         return {"name": label, "provider": provider, **more}
@@ -436,7 +436,7 @@ def probe(module: str, func: str, **more: Any) -> dict[str, Any]:
     return {"name": func, "type": "probe", "provider": provider, **more}
 
 
-def test_import_side_effects_apply_only_to_activities_of_the_imported_module(opened):
+def test_side_effects_of_importing_a_module_do_not_affect_activities_from_other_modules(opened):
     thread_on_import, chdir_on_import = probe("thread_on_import", "ask"), probe("chdir_on_import", "where")
     for one in (thread_on_import, chdir_on_import, probe("os", "getcwd")):
         assert opened.check(one) == ""
@@ -502,7 +502,7 @@ def test_timeout_of_several_years_is_accepted(opened):
     assert opened.run(sample_activity("answer", value=1), within_s=1e8)["output"] == 1
 
 
-def test_activity_that_forks_and_returns_twice_gives_one_result(opened):
+def test_activity_that_forks_produces_only_one_result(opened):
     assert opened.run(sample_activity("twice"))["output"] == "first"
 
 

@@ -178,7 +178,7 @@ abort:
 """
 
 
-def test_definition_that_refers_to_a_step_is_inlined_on_export():
+def test_export_inlines_a_named_condition_that_refers_to_a_step():
     scenario = loaded(DEFINITIONS)
     exported = export(scenario)
     ensure_experiment_is_valid(exported.experiment)

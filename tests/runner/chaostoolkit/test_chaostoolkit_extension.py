@@ -40,7 +40,7 @@ def test_chaos_discover_lists_every_fault_with_its_arguments_and_help(tmp_path):
     assert {a["name"]: a["type"] for a in offered["expect"]["arguments"]}["within"] == "string"
 
 
-def test_distribution_lists_the_extension_package_first():
+def test_runner_is_the_first_package_listed_in_the_distribution_metadata():
     names = [p for p, of in importlib.metadata.packages_distributions().items() if "seatrial" in of]
     assert names[0] == "runner"
 

@@ -142,7 +142,7 @@ def test_inject_rejected_by_the_runner_exits_with_2(program, live):
     assert (done.returncode, done.stderr) == (2, "seatrial: there is no node 'n9'\n")
 
 
-def test_down_sends_a_down_request(call, live):
+def test_down_command_asks_the_live_network_to_shut_down(call, live):
     assert call("down").exit_code == 0
     assert live == [{"do": "down"}]
 
@@ -167,7 +167,7 @@ def test_commands_exit_with_4_without_a_live_network(call):
         assert "no live network" in done.stderr
 
 
-def test_up_drops_the_timeline_and_keeps_the_network_running(call, engine):
+def test_up_command_ignores_the_timeline_and_keeps_the_network_running(call, engine):
     done = call("up", "good.yaml", "--seed", 5)
     assert done.exit_code == 0
     scenario, options = engine.asked[0]

@@ -12,7 +12,7 @@ from runner.networks.kubernetes.job import JobEnded
 from tests.runner.cli.valid_scenario import GOOD
 
 
-def test_plan_rights_command_prints_a_role_without_wildcards_for_each_namespace(call):
+def test_rbac_command_prints_one_role_per_namespace_without_wildcards(call):
     done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
     manifests = list(yaml.safe_load_all(done.stdout))
     places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in manifests]
@@ -92,7 +92,7 @@ def test_in_cluster_job_that_never_starts_is_deleted(monkeypatch, call):
     assert (done.exit_code, deleted) == (4, ["run-1"])
 
 
-def test_kube_follow_writes_a_manifest_only_with_the_evidence_option(monkeypatch, call, folder):
+def test_following_a_job_writes_an_evidence_manifest_only_if_requested(monkeypatch, call, folder):
     class Ended:
         """A finished job whose run folder has one file."""
 

@@ -207,7 +207,7 @@ def test_unwritable_stdout_gives_a_one_line_error(program, folder):
     assert child.returncode == 4
 
 
-def test_worst_exit_code_follows_the_severity_order():
+def test_combining_exit_codes_returns_the_most_severe_one():
     assert exit_codes.worst([0, 3, 1, 4, 5]) == 5
     assert exit_codes.worst([0, 3, 1, 4]) == 4
     assert exit_codes.worst([0, 3, 1]) == 1
@@ -222,7 +222,7 @@ def test_worst_exit_code_follows_the_severity_order():
     ("environment", "requested", "coloured"),
     [({}, True, True), ({"NO_COLOR": "1"}, True, False), ({"TERM": "dumb"}, True, False), ({}, False, False)],
 )
-def test_colour_output_respects_no_color_dumb_terminals_and_the_option(
+def test_colour_output_depends_on_the_environment_the_terminal_type_and_the_colour_option(
     monkeypatch, environment, requested, coloured
 ):
     monkeypatch.setenv("TERM", "xterm")

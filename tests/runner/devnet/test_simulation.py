@@ -349,7 +349,7 @@ def test_old_address_of_a_moved_node_is_not_gossiped_forever():
     assert {core.addresses["v2"] for core in others} == {"10.0.1.2"}
 
 
-def test_turn_fact_predicts_the_block_proposer():
+def test_nodes_propose_blocks_in_the_layers_that_their_status_predicts():
     simulation = start(9)
     soon = {name: simulation.facts(name)["turn"] for name in simulation.names}
     layer = simulation.facts("v1")["layer"]

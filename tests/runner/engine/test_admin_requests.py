@@ -59,7 +59,7 @@ def loaded(request):
         ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )
-def test_request_that_may_fail_succeeds_on_an_error_response_but_not_on_a_missing_response(
+def test_request_allowed_to_fail_accepts_an_error_response_but_not_a_missing_response(
     fields, response, strict, lenient
 ):
     assert result_of(Request(**fields), {"n1": response})["status"] == strict
@@ -111,6 +111,6 @@ def test_command_request_requires_allow_exec_and_its_environment_variables():
     assert "SEATRIAL_UNSET" in str(*preload(scenario))
 
 
-def test_a_workload_without_read_back_needs_no_key():
+def test_workload_without_read_back_needs_no_key_placeholder():
     text = HEAD + "workload: {send: {http: /x, ports: {a: 1}}}\ntimeline: [{at: 1s, restart: n1}]\n"
     assert not load(text, file="x.yaml").problems

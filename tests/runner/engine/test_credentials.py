@@ -31,7 +31,7 @@ def put(text):
     return text.replace("$data", "data")
 
 
-def test_each_kind_of_credential_becomes_its_header(tmp_path, monkeypatch):
+def test_credentials_are_sent_as_http_headers_and_redacted_in_output(tmp_path, monkeypatch):
     monkeypatch.setenv("MINE", "from-outside\n")
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "cookie").write_text("user:pass word\n")

@@ -27,7 +27,7 @@ def observe_star(run, hub_at):
     run.hosts.emit = with_star
 
 
-def test_each_redraw_selects_targets_from_the_live_graph_and_a_replay_reuses_them(monkeypatch, tmp_path):
+def test_repeated_step_reselects_targets_from_the_live_graph_and_a_replay_reuses_them(monkeypatch, tmp_path):
     step = {**STEP, "repeat": {"times": 2, "every": "6s", "redraw": True}}
     with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:
         observe_star(run, lambda t: "n2" if t < 5 else "n4")

@@ -152,7 +152,9 @@ def test_dry_run_sends_all_changes_far_in_the_future_and_then_cancels_them(sched
     assert scheduler.dry_run() == agents.refuses
 
 
-def test_change_that_starts_just_after_its_cancellation_is_reverted(scheduler, agents, clock, journal_events):
+def test_change_is_reverted_if_the_agents_applied_it_before_receiving_its_cancellation(
+    scheduler, agents, clock, journal_events
+):
     """The agents applied the change before they received the new plan."""
     scheduler.send_ahead()
     scheduler.set_plan(plan())

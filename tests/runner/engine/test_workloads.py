@@ -151,7 +151,7 @@ def report(loads, event, **fields):
     loads.handle_event({"event": event, "at": 1.0, "load": "etcd", **fields})
 
 
-def test_steady_state_needs_a_workload_response_passed_self_tests_and_a_hold_under_load(live):
+def test_steady_state_waits_for_workload_responses_self_tests_and_the_hold_period(live):
     loads = started(live, {"send": "etcd", "to": "n1"}, expect=[{"before": "faults", "that": "up"}])
     report(loads, "load", nodes={"n1": {"unknown": {"timeout": "0-9"}}})
     assert "the first response from n1" in loads.pending_reason(20.0, 3.0)

@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_remedy_for_a_rollback_blind_spot_asks_for_a_rising_height_if_the_height_is_constant():
+def test_rollback_blind_spot_suggests_making_the_height_rise_if_it_is_constant():
     verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
@@ -207,7 +207,7 @@ def test_injected_kill_and_head_forks_are_not_reported_as_incidents():
     assert judge(scenario(SAFETY), journal(facts).events()).incidents == ()
 
 
-def test_halt_too_late_to_distinguish_from_a_random_block_gap_is_not_a_blind_spot():
+def test_halt_just_before_the_run_ends_is_not_a_blind_spot_if_block_intervals_are_random():
     recovers = "{after: crash, within: 20s, hold: 3s, that: {progress: {fact: height, random: true}}}"
     assert spots(analysed(journal(until=53).events(), recovers), "halt") == set()
 

@@ -89,7 +89,7 @@ def test_isolated_height_jump_does_not_affect_the_block_interval_estimate():
 
 
 @pytest.mark.parametrize("within", ["1s", "8s", "17s"])
-def test_log_lines_and_progress_gains_count_from_the_fault_start_despite_a_within_period(within):
+def test_required_log_lines_and_progress_count_from_the_fault_start_even_with_a_grace_period(within):
     line = expect("during", {"log": "lost"}, name="line", of="split", within=within)
     gain = expect(
         "during", {"progress": {"fact": "height", "gain": 2}}, name="gain", of="split", within=within
@@ -100,7 +100,7 @@ def test_log_lines_and_progress_gains_count_from_the_fault_start_despite_a_withi
     assert verdicts(early, line, gain) == {"line": "violated", "gain": "violated"}
 
 
-def test_forbidden_log_line_is_ignored_during_the_within_period():
+def test_forbidden_log_line_is_ignored_during_the_grace_period_after_the_fault_starts():
     journal = split(lambda t, n: chain(t)).add("log", 11.0, node="n1", pattern="lost", text="x")
     for within, answer in (("0s", "violated"), ("5s", "held")):
         never = expect("during", {"not": {"log": "lost"}}, of="split", within=within)

@@ -94,7 +94,7 @@ def test_during_window_spans_all_of_a_staggered_kill():
     assert verdict(journal, "synced", of="crash") == "violated"
 
 
-def test_violation_in_a_gradual_onset_counts_even_if_a_sibling_condition_skips_the_onset():
+def test_violation_during_a_gradual_fault_onset_counts_even_if_another_condition_ignores_the_onset():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", {"not": "height < 0"}, of="crash") == "violated"
 
@@ -106,7 +106,7 @@ def test_stalled_predicate_is_checked_only_while_all_targets_of_a_staggered_kill
 
 
 @pytest.mark.parametrize(("roll", "expected"), [(None, (True, 1)), (Roll.model_construct(), (False, 0))])
-def test_fault_window_skips_a_gradual_onset_and_heal_with_a_caveat_unless_the_fault_rolls(roll, expected):
+def test_fault_window_excludes_gradual_onset_and_heal_with_a_caveat_except_for_rolling_faults(roll, expected):
     journal = Journal(World(list(N), lambda t, node: chain(10 if 10 < t < 19 else t)), until=40)
     spans = [[10, 26, ["n4"]], [20, 34, ["n5"]]]
     journal.split(10, 34, SIDES).step("split", "isolate", 10, 34, spans=spans, claims=())
@@ -134,14 +134,14 @@ def test_progress_in_only_one_of_several_flaps_is_unknown():
 
 
 @pytest.mark.parametrize(("halted_from", "expected"), [(10, "violated"), (99, "held")])
-def test_repeated_stops_do_not_hide_that_a_node_is_stuck(halted_from, expected):
+def test_repeated_kills_do_not_hide_that_a_node_makes_no_progress(halted_from, expected):
     stops = [(start, start + 1, "n5") for start in range(10, 39, 4)]
     journal = kills(lambda t, node: chain(min(t, halted_from) if node == "n5" else t), stops, whole=True)
     assert verdict(journal, {"progress": "height"}, phase="always", of="") == expected
 
 
 @pytest.mark.parametrize(("silent_from", "expected"), [(10, "violated"), (99, "held")])
-def test_repeated_pauses_do_not_renew_the_grace_of_a_silent_node(silent_from, expected):
+def test_repeated_pauses_do_not_restart_the_grace_period_of_an_unresponsive_node(silent_from, expected):
     def facts(t, node):
         is_paused = 10 <= t < 38 and (t - 10) % 4 <= 1
         return "timeout" if node == "n5" and (is_paused or t >= silent_from) else chain(t)
@@ -205,7 +205,7 @@ def redrawn():
         ("always", "", ["violated"]),
     ],
 )
-def test_step_name_selects_the_targets_of_the_occurrences_being_judged(phase, of, expected):
+def test_step_name_used_as_a_selector_resolves_to_the_targets_of_each_judged_occurrence(phase, of, expected):
     base = expect(phase, "synced", of=of, **({"within": "4s"} if of else {}))
     expectation = replace(base, that=base.that.model_copy(update={"of": ("crash",)}))
     assert [one.verdict for one in results(redrawn(), expectation)] == expected
@@ -227,7 +227,7 @@ def test_unchanged_predicate_is_violated_if_a_fact_changes_across_a_restart(sile
     assert verdict(journal, {"unchanged": "id"}, phase="after", of="again", within="5s") == "violated"
 
 
-def test_a_steady_state_without_a_hold_is_judged_on_its_last_sample():
+def test_steady_state_without_a_hold_period_is_judged_on_its_last_sample():
     journal = Journal(World(list(N)), until=20, zero=5.2)
     assert verdict(journal, "up", phase="before", of="faults", hold="0s") == "held"
 
@@ -238,7 +238,7 @@ def test_no_conflict_predicate_holds_on_a_halted_chain_but_is_unknown_at_genesis
     assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
 
 
-def test_condition_with_a_share_of_none_is_violated_if_any_node_meets_the_condition():
+def test_condition_required_of_no_node_is_violated_if_any_node_meets_it():
     world = World(list(N))
     world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]
     journal = Journal(world, until=20)

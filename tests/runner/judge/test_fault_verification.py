@@ -111,9 +111,7 @@ def test_pairs_unreachable_before_the_fault_are_excluded_and_listed():
 
 
 @pytest.mark.parametrize(("first_passed", "verified"), [(10.003, True), (10.007, None)])
-def test_pair_verifies_a_partition_only_if_it_was_reachable_before_the_cut_was_applied(
-    first_passed, verified
-):
+def test_node_pair_is_evidence_of_a_partition_only_if_it_was_reachable_before_the_cut(first_passed, verified):
     """The cut is due at 10 s and applied from 10.005 s."""
     journal = commanded(healthy_journal())
     for pair in PAIRS:
@@ -320,7 +318,7 @@ def test_every_respawn_during_a_kill_must_be_killed_again(kills, effective):
     assert fault(journal, "crash")[0].effective is effective
 
 
-def test_failed_claim_disproves_the_fault_even_if_the_claim_lists_no_evidence(monkeypatch):
+def test_failed_verification_check_disproves_the_fault_even_without_evidence_details(monkeypatch):
     failing = replace(claims()["down"], prove=lambda *_: ClaimResult(False, True))
     monkeypatch.setattr(fault_verification, "claims", lambda: {**claims(), "down": failing})
     found, verdict = fault(healthy_journal().kill(10, 20, ["n1"]), "crash")

@@ -32,7 +32,7 @@ def test_recovery_is_unknown_if_the_hold_period_may_have_completed_during_a_shor
     assert verdict(split(facts), expect("after", "synced", of="split", within="4s")) == "unknown"
 
 
-def test_negated_progress_holds_in_a_window_in_which_progress_is_violated():
+def test_negated_progress_predicate_holds_if_the_chain_halts():
     events, progress = split(lambda t, node: chain(min(t, 10)), end=15), {"progress": "height"}
     assert verdict(events, expect("during", progress, of="split")) == "violated"
     assert verdict(events, expect("during", {"not": progress}, of="split")) == "held"
@@ -53,7 +53,7 @@ def restart(facts):
     return Journal(World(list(N), responses), until=40).kill(10, 20, ["n3"]).events()
 
 
-def test_the_start_up_grace_ends_once_the_node_has_reported():
+def test_startup_grace_period_ends_once_the_node_has_reported_facts():
     events = restart(lambda t, node: "status 503" if node == "n3" and 24 <= t < 30 else chain(t))
     assert verdict(events, expect("always", {"never_back": "finalized"})) == "unknown"
 
@@ -83,7 +83,7 @@ def test_prefix_intact_predicate_is_unknown_until_replaced_finalized_blocks_are_
     assert run.results[0].verdict == "unknown"
 
 
-def test_unchanged_predicate_with_a_maximum_share_is_unknown_if_sampling_stopped_early():
+def test_limit_on_the_number_of_unchanged_nodes_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: {"term": 7}) if e["event"] != "sample" or e["t"] < 8]
     assert (
         verdict(events, expect("always", {"unchanged": {"fact": "term", "share": "at most 1"}})) == "unknown"
@@ -142,7 +142,7 @@ def test_no_conflict_predicate_is_unknown_if_the_halves_report_no_common_height(
     assert verdict(split(facts), expect("always", {"no_conflict": "finalized"})) == "unknown"
 
 
-def test_halt_in_an_extended_hold_period_violates_progress_despite_an_unknown_sibling_condition():
+def test_halt_during_an_extended_hold_period_is_a_violation_even_if_another_condition_is_unknown():
     def facts(t, node):
         return {"height": int(min(t, 10)) + (t >= 21)}
 
@@ -196,7 +196,7 @@ def test_never_back_predicate_is_unknown_if_a_node_returns_from_a_conflicting_ch
     assert verdict(split(facts), expect("always", {"never_back": "finalized"})) == "unknown"
 
 
-def test_condition_list_is_unknown_if_one_condition_has_a_gap_while_the_other_has_results():
+def test_expectation_is_unknown_if_one_of_its_two_conditions_has_an_observation_gap():
     first, *later = (Episode("partition", ("n3",), start, start + 3) for start in (9, 17, 25))
     slow, chain = Episode("slow", tuple(N), 10, 14), {"block_ticks": 1, "burst": 3, "empty_every": 7}
     script = Script("chain", tuple(N), 7, 40, first, (slow,), catch_up=2, later=tuple(later), **chain)
@@ -205,7 +205,7 @@ def test_condition_list_is_unknown_if_one_condition_has_a_gap_while_the_other_ha
     assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]
 
 
-def test_adding_a_pending_condition_does_not_change_the_result_of_a_condition_with_a_gap():
+def test_adding_a_pending_condition_does_not_change_the_result_of_an_expectation_with_an_observation_gap():
     script = Script("chain", tuple(N), 12, 32, Episode("kill", ("n3",), 14, 20), startup=1, catch_up=2)
     view = Visibility(Queries("chain", "tip"), (Episode("too large", ("n2",), 20, 33),))
     rises, most = (
@@ -216,7 +216,7 @@ def test_adding_a_pending_condition_does_not_change_the_result_of_a_condition_wi
     assert simulated(script, view, both) == simulated(script, view, alone)
 
 
-def test_inclusion_is_unknown_if_a_node_had_the_write_in_time_but_missed_the_final_read_back():
+def test_write_inclusion_is_unknown_if_the_node_that_had_the_write_missed_the_final_read_back():
     world = HiddenWorld(Script("ledger", ("n1", "n2", "n3"), 4, 24, Episode("partition", ("n3",), 6, 16), ()))
     outages = Episode("timeout", ("n1",), 12, 26), Episode("status 503", ("n2",), 22, 36)
     view = Visibility(Queries("ledger", lookup="blocks"), outages)

@@ -74,7 +74,7 @@ def test_a_halt_in_only_one_layer_is_a_violation(that, nodes):
     assert Devnet(head_at=stuck(nodes), final_at=stuck(nodes)).result(**AFTER, that=that) == "violated"
 
 
-def test_a_share_counts_the_targets_of_all_layers():
+def test_required_node_count_of_a_fact_condition_includes_nodes_of_all_layers():
     devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
     assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": "exactly 7"}) == "held"
     assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": 8}) == "violated"
@@ -83,7 +83,7 @@ def test_a_share_counts_the_targets_of_all_layers():
 @pytest.mark.parametrize(
     ("share", "result"), [("80%", "held"), ("87%", "held"), (7, "held"), ("90%", "violated")]
 )
-def test_share_of_a_progress_condition_counts_the_nodes_of_all_layers(share, result):
+def test_required_node_count_of_a_progress_condition_includes_nodes_of_all_layers(share, result):
     devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
     assert devnet.result(**AFTER, that={"progress": {"fact": "height", "share": share}}) == result
 
@@ -91,7 +91,7 @@ def test_share_of_a_progress_condition_counts_the_nodes_of_all_layers(share, res
 @pytest.mark.parametrize(
     ("examined", "expected"), [(4, ["8 of 8 nodes"]), (0, ["4 of 4 nodes", "0 of 4 nodes"])]
 )
-def test_coverage_is_summed_across_layers_unless_a_layer_has_a_gap(examined, expected):
+def test_examined_node_counts_are_summed_across_layers_unless_a_layer_has_too_few(examined, expected):
     layers = [Coverage("nodes", 4, 4, minimum=1), Coverage("nodes", examined, 4, minimum=1)]
     assert list(map(str, layer_split._total_coverage(layers))) == expected
 
@@ -178,7 +178,7 @@ def test_finality_rollback_after_a_kill_is_excused_only_if_no_block_recorded_tha
 
 
 @pytest.mark.parametrize(("halts", "result"), [(False, "held"), (True, "violated")])
-def test_fresh_final_predicate_matches_an_epoch_checkpoint_to_a_block_by_hash(halts, result):
+def test_fresh_finality_check_matches_an_epoch_checkpoint_to_a_block_by_hash(halts, result):
     checkpoint = {
         "http": "/eth/v1/beacon/states/head/finality_checkpoints",
         "ports": {"http": 5052},
@@ -221,7 +221,7 @@ def test_result_is_unknown_if_only_clients_that_lack_the_fact_are_targeted():
 
 
 @pytest.mark.parametrize(("of", "result"), [(["vc3", "el1"], "unknown"), (["vc3", "el3"], "held")])
-def test_named_client_without_the_fact_is_skipped_only_if_its_partner_is_also_named(of, result):
+def test_selected_client_that_lacks_a_fact_is_skipped_only_if_its_partner_client_is_also_selected(of, result):
     assert Devnet().result(**AFTER, that={"progress": {"fact": "height", "of": of}}) == result
 
 

@@ -77,12 +77,12 @@ def test_recovery_deadline_counts_from_the_heal_however_late_the_check_is_called
     assert judge(check_scenario("after"), events).expectations == (status.result,)
 
 
-def test_default_deadline_counts_from_the_call_in_a_journal_of_an_older_release():
+def test_live_check_deadline_counts_from_the_call_in_a_journal_of_an_older_release():
     events = journal(lambda t: not 20 < t < 44, 50, origin=None)
     assert check_status(check_scenario("after", "2s"), events).result.verdict == "held"
 
 
-def test_late_check_requires_the_condition_to_still_hold_at_the_time_of_the_call():
+def test_check_called_after_recovery_fails_if_the_condition_has_relapsed():
     def status(until, lost):
         return check_status(
             check_scenario("after"), journal(lambda t: t < lost, 60, until=until, origin="fault")
@@ -95,6 +95,6 @@ def test_late_check_requires_the_condition_to_still_hold_at_the_time_of_the_call
 
 @pytest.mark.parametrize("called", [21, 31])
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])
-def test_deadline_of_a_during_expectation_counts_from_the_start_of_the_fault(called, needs_s, result):
+def test_live_check_during_a_fault_counts_its_deadline_from_the_fault_start(called, needs_s, result):
     events = journal(lambda t: not 20 < t < 20 + needs_s, called, origin="fault")
     assert check_status(check_scenario("during"), events).result.verdict == result

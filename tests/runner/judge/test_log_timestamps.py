@@ -87,7 +87,7 @@ def test_implausible_timestamp_is_replaced_by_the_time_the_line_was_read(error_s
         ),
     ],
 )
-def test_timestamps_resolve_short_delays_but_a_slow_clock_cannot_hide_a_delay(how, expected):
+def test_log_timestamps_measure_short_delays_and_a_slow_node_clock_cannot_hide_a_delay(how, expected):
     assert judge(*recorded(**how)).expectations[0].verdict == expected
 
 

@@ -18,14 +18,14 @@ def events(done):
 
 
 @pytest.mark.parametrize("done", [14.9, 16])
-def test_slow_change_journalled_after_the_heal_does_not_excuse_a_stuck_node(done):
+def test_fault_start_journalled_after_its_heal_does_not_excuse_a_stuck_node(done):
     verdict = judge(
         scenario(expect("after", {"agree": "head"}, of="crash", within="10s"), steps=("crash",)), events(done)
     )
     assert verdict.expectations[0].verdict == "violated"
 
 
-def test_reports_show_the_state_that_started_last_not_the_state_journalled_last():
+def test_reports_order_fault_states_by_start_time_rather_than_journal_order():
     state = RunState()
     for event in events(16):
         if event["t"] < 20:

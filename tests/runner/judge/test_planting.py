@@ -72,7 +72,7 @@ def test_planted_defect_persists_across_a_key_frame():
     assert {height for t, height in heights if t >= 25} == {24}
 
 
-def test_transient_rollback_lasts_from_one_slow_poll_to_the_next():
+def test_planted_transient_rollback_lasts_one_polling_interval_of_its_fact():
     events = run()
     for event in events:
         if event["event"] == "sample" and event["t"] % 4 == 0:
@@ -95,7 +95,7 @@ def test_planted_fork_or_halt_also_changes_the_final_audit():
         assert [30, "b0030"] not in planted[-4]["nodes"]["n2"]["points"]
 
 
-def test_planted_crash_starts_once_the_node_runs_and_ends_when_a_fault_restarts_it():
+def test_planted_crash_waits_until_the_node_is_running_and_ends_when_a_fault_restarts_the_node():
     assert plant(run(), "crash", "n4", 15).at > 16
     states = samples.replay(plant(run(), "crash", "n4", 10).events, ["n4"])
     silent = [t for t, state in states if not state.answers]

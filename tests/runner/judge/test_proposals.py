@@ -122,7 +122,7 @@ def test_a_client_that_never_responds_after_its_restart_does_not_count_as_agreei
 
 
 @pytest.mark.parametrize(("share", "result"), [(3, "held"), (4, "violated")])
-def test_share_of_the_layers_agree_predicate_counts_participants(share, result):
+def test_layer_agreement_counts_participants_towards_its_required_node_count(share, result):
     devnet = Devnet(head_at=halted(["el3"], START), final_at=halted(["el3"], START))
     assert devnet.result(**AFTER, that={"layers_agree": {"share": share}}) == result
 

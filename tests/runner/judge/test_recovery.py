@@ -60,7 +60,7 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
-def test_recovery_has_no_caveat_if_one_condition_relapses_before_all_are_met():
+def test_relapse_before_all_conditions_are_first_met_adds_no_caveat():
     def facts(t, node):
         return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
 
@@ -93,7 +93,7 @@ def test_gap_in_the_hold_period_postpones_all_recovery_times_and_adds_a_caveat()
     assert (found.verdict, found.recovery_s, len(found.caveats)) == ("held", found.nodes["n1"].recovery_s, 1)
 
 
-def test_earlier_background_fault_excuses_a_relapse_only_if_named_in_despite(monkeypatch):
+def test_background_fault_excuses_a_relapse_only_if_the_expectation_explicitly_tolerates_it(monkeypatch):
     verified(monkeypatch)
     events = background(journal(unsynced((7, 99))))
     assert after(events, "synced").verdict == "violated"
@@ -159,7 +159,7 @@ def test_reason_names_the_nodes_failing_at_the_deadline_and_the_late_recovery_is
     assert after(journal(unsynced((0, 99))), "synced").late_recovery_s is None
 
 
-def test_recovery_stage_is_timed_to_the_end_of_its_last_relapse():
+def test_recovery_stage_duration_includes_its_last_relapse():
     def facts(t, node):
         return chain(t, "x" if node == "n1" and HEAL + 3 <= t < HEAL + 8 else "b", since=22)
 

@@ -73,7 +73,7 @@ def test_predicate_without_complete_coverage_cannot_hold(evidence, verdict):
 
 
 @pytest.mark.parametrize("that", ["synced", {"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_result_is_unknown_if_a_node_is_silent_beyond_the_resolution_and_the_missing_allowance(that):
+def test_result_is_unknown_if_a_node_is_unresponsive_for_longer_than_the_allowed_gap(that):
     assert result(silent(12, 13.5), expect("always", that)).verdict == "held"
     assert result(silent(12, 18), expect("always", that)).verdict == "unknown"
     assert result(silent(12, 18), expect("always", that, missing=0.1)).verdict == "unknown"
@@ -87,7 +87,7 @@ def test_unresponsive_node_is_a_violation_unless_seatrial_caused_the_query_to_fa
     assert result(silent(20, 34, why), after("synced", hold="1s")).verdict == verdict
 
 
-def test_share_is_unknown_if_an_unresponsive_node_could_change_the_result():
+def test_node_count_condition_is_unknown_if_an_unresponsive_node_could_change_the_result():
     journal = split(lambda t, n: "status 503" if n == "n1" and t > 10 else {"leader": n == "n2"})
     shares = {"exactly 1": "unknown", "at most 1": "unknown", "at most 2": "held", "at most 0": "violated"}
     assert {share: result(journal, leaders("always", share)).verdict for share in shares} == shares
@@ -105,7 +105,7 @@ def test_condition_list_is_unknown_if_one_condition_examined_no_node(window):
     assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
 
 
-def test_where_selector_limits_a_cumulative_predicate_to_the_matching_nodes():
+def test_where_filter_restricts_a_cumulative_predicate_to_the_matching_nodes():
     def facts(t, n):
         return chain(t - 8 if n == "n3" and t > 15 else t) | {"role": "validator" if n == "n3" else "full"}
 
@@ -279,13 +279,13 @@ def test_an_unknown_recovery_is_not_reported_as_a_failure():
     assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
 
 
-def test_result_is_unknown_if_a_target_was_never_checked_however_short_the_gap():
+def test_result_is_unknown_if_one_target_has_no_sample_in_the_window():
     journal = split(lambda t, n: {} if n == "n3" else {"ok": True}).kill(11.7, 25, ["n3"])
     found = result(journal, expect("during", "ok", of="split", within="0s"))
     assert (found.verdict, found.reason) == ("unknown", "no result in this window for n3")
 
 
-def test_recovery_figures_match_the_recovery_time_of_a_share_condition():
+def test_recovery_statistics_match_the_recovery_time_of_a_node_count_condition():
     journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
     expectation = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
     verdict = judge(scenario(expectation), journal.events())
@@ -308,7 +308,7 @@ def test_forbidden_log_line_before_the_steady_state_only_adds_a_caveat():
     assert "n1 logged 'panic' before the steady state" in found.caveats[-1]
 
 
-def test_negated_stalled_is_violated_by_a_halt_after_early_progress():
+def test_negated_stalled_predicate_is_violated_by_a_halt_after_early_progress():
     expectation = expect("always", {"not": {"stalled": "height"}})
     assert result(split(lambda t, n: chain(min(t, 16))), expectation).verdict == "violated"
     assert result(split(lambda t, n: chain(t)), expectation).verdict == "held"
@@ -331,7 +331,7 @@ def test_unchanged_predicate_uses_the_last_value_reported_before_the_window_as_i
 
 
 @pytest.mark.parametrize(("jump", "speed", "verdict"), [(40, 2, "violated"), (0, 5, "held")])
-def test_a_rate_after_a_fault_excludes_the_stall_and_the_catch_up(jump, speed, verdict):
+def test_progress_rate_after_a_fault_excludes_the_stall_and_the_catch_up_burst(jump, speed, verdict):
     journal = split(lambda t, n: {"height": 5 * min(t, 10) + (jump + speed * (t - 22) if t > 22 else 0)})
     expectation = after({"progress": {"fact": "height", "rate": "90%"}}, within="6s")
     assert result(journal, expectation).verdict == verdict
@@ -366,7 +366,7 @@ def test_recovery_is_unknown_if_a_slow_response_spans_the_deadline():
     assert result(events, after("ok", within="1s")).verdict == "violated"
 
 
-def test_progress_gain_is_not_violated_before_the_run_has_ended():
+def test_insufficient_progress_is_unknown_until_the_run_has_ended():
     expectation = expect("always", {"progress": {"fact": "height", "gain": 5}})
     assert result(Journal(World(list(N)), until=7, ends=False), expectation).verdict == "unknown"
     assert result(Journal(World(list(N)), until=7), expectation).verdict == "violated"

@@ -63,7 +63,7 @@ def test_a_quick_start_needs_no_caveat():
     assert not result(restart(responds=15, ready=15), "up").caveats
 
 
-def test_first_response_may_lag_the_readiness_check_by_up_to_the_resolution():
+def test_node_counts_as_up_if_its_first_response_shortly_follows_its_readiness_check():
     assert result(restart(ready=68), "up").verdict == "held"
 
 
@@ -72,7 +72,7 @@ def test_first_response_may_lag_the_readiness_check_by_up_to_the_resolution():
     [restart(grace_s=None), restart(grace_s=30.0), restart(ready=20)],
     ids=["earlier journal", "slower than the limit", "ready but silent"],
 )
-def test_node_that_is_unresponsive_after_the_grace_violates_up(journal):
+def test_node_that_is_unresponsive_after_the_startup_grace_period_violates_the_up_predicate(journal):
     assert result(journal, "up").verdict == "violated"
     assert result(journal, NO_CONFLICT).verdict == "unknown"
 
@@ -83,7 +83,7 @@ def test_up_predicate_grants_no_startup_grace_to_an_explicitly_named_node(condit
     assert result(journal, condition, "during", of="split").verdict == verdict
 
 
-def test_the_grace_is_not_used_as_a_recovery_deadline():
+def test_startup_grace_period_does_not_extend_the_recovery_deadline():
     assert result(restart(), "up", "after", of="crash", within="30s", hold="1s").verdict == "violated"
 
 
@@ -117,7 +117,7 @@ def test_a_node_that_falls_silent_after_its_first_response_is_not_up():
 
 
 @pytest.mark.parametrize("condition", ["up", NO_CONFLICT, AGREE])
-def test_a_run_that_ends_in_a_long_grace_does_not_hold(condition):
+def test_result_is_unknown_if_the_run_ends_during_the_startup_grace_period(condition):
     assert result(restart(responds=NEVER, ready=NEVER, until=60), condition).verdict == "unknown"
 
 

@@ -75,7 +75,7 @@ def test_recovery_is_violated_and_the_reason_names_the_nodes_that_did_not_reconn
 
 
 @pytest.mark.parametrize(("back", "answer"), [(4.4, "held"), (4.9, "held"), (5.3, "violated")])
-def test_hold_period_must_start_by_the_within_deadline(back, answer):
+def test_recovery_holds_only_if_its_hold_period_starts_before_the_deadline(back, answer):
     journal = Journal(split_world(10, 20, back=back), until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == answer
@@ -159,7 +159,7 @@ def test_fault_window_opens_when_the_fault_takes_effect_and_closes_when_the_heal
     )
 
 
-def test_during_expectation_is_checked_only_once_its_within_period_has_passed():
+def test_expectation_during_a_fault_is_checked_only_after_its_grace_period():
     facts = lambda t, n: {**chain(min(t, 13)), "finalized": [int(min(t, 13)), "x"]}  # noqa: E731
     journal = Journal(split_world(10, 20, facts=facts), until=40).split(10, 20, SIDES)
     _, by = run(
@@ -554,7 +554,7 @@ def test_sample_just_before_the_first_clock_skew_is_not_marked_as_stale():
     assert by["always"].verdict == "held", by
 
 
-def test_judge_forgets_earlier_faults_and_violations_when_judging_restarts():
+def test_restarting_the_judge_discards_earlier_faults_and_violations():
     """On a long-lived network, an earlier partition is forgotten and its name can be reused."""
     world = split_world(10, 14, back=0.0)
     journal = Journal(world, until=40).split(10, 14, SIDES)

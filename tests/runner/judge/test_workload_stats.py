@@ -86,7 +86,7 @@ def test_lost_writes_are_counted_and_listed_with_key_and_node():
 @pytest.mark.parametrize(
     ("more", "lost"), [({"read": {"n4": "refused"}}, None), ({"seeks": False}, None), ({}, 0)]
 )
-def test_lost_write_count_is_none_without_a_complete_read_back(more, lost):
+def test_number_of_lost_writes_is_unknown_without_a_complete_read_back(more, lost):
     assert figures(**more).lost == lost
 
 

@@ -43,7 +43,9 @@ class Audited:
         (ContainerExit(2, is_requested=True), [(2, False)]),
     ],
 )
-def test_an_unreported_exit_is_a_definite_crash_only_for_an_unrequested_error_or_oom_kill(ended, crashes):
+def test_container_exit_missed_by_the_agent_is_a_crash_only_for_an_unrequested_error_or_oom_kill(
+    ended, crashes
+):
     run = Audited()
     run.audit.check("n", ended)
     assert run.crashes() == crashes
@@ -62,7 +64,7 @@ def test_late_exit_report_from_the_agent_accounts_for_exactly_one_container_exit
     ("codes", "is_started_between", "crashes"),
     [((137, 1), False, [(1, False)]), ((137, 137), False, []), ((2, 2), False, []), ((137, 2), True, [])],
 )
-def test_container_that_restarts_and_fails_during_a_fault_is_a_possible_crash_unless_killed(
+def test_container_exit_during_a_fault_is_a_possible_crash_unless_the_fault_killed_it(
     codes, is_started_between, crashes
 ):
     run = Audited()
@@ -140,7 +142,7 @@ POD_HISTORIES = {
 
 
 @pytest.mark.parametrize(("statuses", "crashes"), POD_HISTORIES.values(), ids=POD_HISTORIES)
-def test_pod_statuses_reveal_exits_beyond_the_one_that_the_agent_reported(statuses, crashes):
+def test_pod_status_reveals_container_exits_that_the_agent_did_not_report(statuses, crashes):
     run = Audited()
     exits = PodExits(run.audit, {"n": pod(0, "running")}, {"n": None})
     run.audit.forward(EXITED)

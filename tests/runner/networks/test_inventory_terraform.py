@@ -134,7 +134,7 @@ def server(name, address, **more):
     return resource("hcloud_server", {"name": name, "ipv4_address": address, "labels": {"role": "v"}}, **more)
 
 
-def test_resources_in_modules_or_with_count_or_for_each_form_groups():
+def test_machines_are_grouped_by_their_terraform_module_and_resource_address():
     inner = {
         "address": "module.eu.module.v",
         "resources": [server("c", "192.0.2.3", module="module.eu.module.v")],

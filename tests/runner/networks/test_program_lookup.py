@@ -33,13 +33,13 @@ def test_program_given_as_a_path_is_not_checked_because_setup_may_create_it(tmp_
     assert missing_programs(tmp_path, program) == []
 
 
-def test_with_a_setup_step_the_setup_program_must_exist_but_the_node_program_need_not(tmp_path):
+def test_node_program_may_be_missing_if_a_setup_step_exists_but_the_setup_program_may_not(tmp_path):
     assert missing_programs(tmp_path, more="  setup: {run: [sleep, 0]}") == []
     problems = missing_programs(tmp_path, "sleep", more="  setup: {run: [no-such-tool, 0]}")
     assert problems == ["'no-such-tool' was not found in PATH, but the first set-up step runs it"]
 
 
-def test_missing_needs_entry_is_reported_with_its_install_instruction(tmp_path):
+def test_missing_required_program_is_reported_with_its_install_instruction(tmp_path):
     more = "  needs: {no-such-node: make node, sleep: nobody lacks it, ./tool: make tool}"
     problems = ["'no-such-node' is not installed; to install it: make node"]
     assert missing_programs(tmp_path, more=more) == [
@@ -57,7 +57,7 @@ def test_programs_in_the_seatrial_programs_directory_are_found(tmp_path, monkeyp
     assert missing_programs(tmp_path) == []
 
 
-def test_needs_key_is_rejected_for_a_driver_other_than_local():
+def test_list_of_required_programs_is_accepted_only_for_the_local_driver():
     text = "seatrial: 1\nnetwork: {driver: attach, needs: {a: b}, nodes: {count: 1, find: {netns: x}}}\n"
     problems = " ".join(str(p) for p in load(text).problems)
     assert "'needs' belongs to driver local, not to attach" in problems

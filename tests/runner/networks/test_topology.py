@@ -47,7 +47,7 @@ def test_generated_topologies_are_connected_and_determined_by_the_seed(topology,
         assert degrees in (None, set(map(len, peers.values())))
 
 
-def test_dial_earlier_setting_makes_each_node_dial_only_neighbours_that_precede_it():
+def test_topology_can_make_each_node_dial_only_the_neighbours_that_precede_it():
     peers = peers_of(loaded({"shape": "ring", "dial": "earlier", "of": ["n2", "n3", "n4"]}))
     assert peers == {"n2": [], "n3": ["n2"], "n4": ["n2", "n3"]}
 

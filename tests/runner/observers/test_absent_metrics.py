@@ -89,7 +89,7 @@ def test_selector_with_an_extra_total_suffix_is_treated_as_a_misspelling():
         ("p2p_reject_total", "# TYPE p2p_reject counter"),
     ],
 )
-def test_distinct_or_declared_series_is_not_treated_as_a_misspelling(selector, lines):
+def test_absent_metric_is_not_treated_as_misspelled_if_its_name_is_distinct_or_declared(selector, lines):
     assert fact(f"absent({selector})", f"{REJECTS}{lines}\n") is True
 
 
@@ -103,7 +103,7 @@ def test_distinct_or_declared_series_is_not_treated_as_a_misspelling(selector, l
         ("p2p_ejects_total", "up", None),
     ],
 )
-def test_absent_selector_is_not_a_misspelling_if_a_second_fact_selects_the_similar_series(
+def test_absent_metric_is_not_treated_as_misspelled_if_another_fact_reads_the_similar_metric(
     selector, other, expected
 ):
     assert fact(f"absent({selector})", OTHERS + REJECTS, other=other) is expected
@@ -112,7 +112,7 @@ def test_absent_selector_is_not_a_misspelling_if_a_second_fact_selects_the_simil
 @pytest.mark.parametrize(
     "response", ["", "OK", "<html>\n  not found\n</html>", '{"error": "starting"}', "{}"]
 )
-def test_absent_is_unknown_if_the_response_contains_no_metrics(response):
+def test_metric_absence_is_unknown_if_the_response_contains_no_metrics(response):
     assert fact("absent(errors)", response) is None
 
 

@@ -111,7 +111,7 @@ def test_participant_votes_while_one_of_two_redundant_clients_runs():
     assert (votes("[sen1, sen3]"), votes("[sen1, sen2]")) == ([12], [11])
 
 
-def test_pick_takes_the_matching_clients_of_whole_participants():
+def test_random_selection_picks_participants_and_targets_their_matching_clients():
     for seed in range(5):
         (whole,) = planned("for: 9s, kill: {pick: 25%}", seed=seed).occurrences
         (some,) = planned("for: 9s, kill: {of: [el, vc], pick: f}", seed=seed).occurrences

@@ -219,7 +219,7 @@ def redrawn():
     return activate(one, "frozen", 1, facts={"n1": {"leader": True}})
 
 
-def test_redraw_evaluates_the_where_filter_before_each_occurrence():
+def test_repeated_step_with_target_reselection_evaluates_its_filter_before_each_occurrence():
     one = redrawn()
     for leader in ("n2", "n3"):
         one = activate(one, "frozen", opens_at(one, "frozen"), facts={leader: {"leader": True}})
@@ -237,5 +237,5 @@ def test_a_late_occurrence_delays_the_next_instead_of_overlapping_it():
     assert opens_at(activate(redrawn(), "frozen", 12, facts={"n2": {"leader": True}}), "frozen") == 16
 
 
-def test_a_cancelled_step_is_not_redrawn():
+def test_cancelled_repeating_step_selects_no_further_targets():
     assert cancel_steps(redrawn(), {"frozen"}, 6).open_steps == ()

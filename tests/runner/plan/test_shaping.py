@@ -51,7 +51,7 @@ def test_base_link_conditions_apply_before_during_and_after_a_fault():
     assert changes(planned)[-1].model.describe() == normal.describe()
 
 
-def test_delays_of_overlapping_links_entries_add_up():
+def test_delays_of_overlapping_base_link_conditions_add_up():
     more = Links(between=(Targets(of=("n1",)), Targets(of=("n2",))), delay="10ms")
     assert healthy_model(linked(links=[EU_US, more]), 0).link("n2", "n1").delay_s == 0.05
 
@@ -77,7 +77,7 @@ def test_region_set_assigns_delays_by_node_zone():
     assert "n1, n2, n3 and 1 more: no zone" in warning
 
 
-def test_links_entry_that_matches_no_node_is_rejected():
+def test_base_link_condition_that_matches_no_node_is_rejected():
     no_nodes = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
     assert refused(links=[no_nodes]) == ["links: {zone: mars}: no node matches"]
 

@@ -110,7 +110,7 @@ def test_onset_over_many_links_is_batched_into_200_changes():
     assert sum(len(s.units) for s in one.occurrences[0].spans) == 60 * 59 / 2
 
 
-def test_roll_faults_one_node_at_a_time():
+def test_rolling_fault_affects_one_node_at_a_time():
     one = plan(step("r", "pause", ["n1", "n2", "n3"], "10s", "4s", roll="10s"))
     assert spans(one) == [(10, 14, ["n1"]), (20, 24, ["n2"]), (30, 34, ["n3"])]
     assert times(one)["r"] == (10, 34)

@@ -72,7 +72,7 @@ def test_quorum_requires_strictly_more_than_the_configured_fraction():
         ({"disk": [{"do": "power_loss"}]}, "12345"),
     ],
 )
-def test_a_node_that_lost_data_stays_impaired(more, healthy):
+def test_node_that_lost_data_does_not_count_towards_the_healthy_quorum(more, healthy):
     assert quorum({"status": {"n1": DOWN | more}}, {})[0] == healthy
 
 
@@ -165,7 +165,7 @@ def test_frequent_fault_changes_do_not_hide_a_long_outage(evidence, sides, end, 
         assert result(served(lambda node, t: 15 < t < end, journal)).verdict == verdict
 
 
-def test_a_node_that_catches_up_does_not_hide_a_halt():
+def test_lagging_node_that_is_catching_up_does_not_count_as_chain_progress():
     def facts(t, node):
         return {"height": int(t) if node == "n1" else 100 + int(min(t, 16))}
 

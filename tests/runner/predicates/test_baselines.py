@@ -42,7 +42,7 @@ def test_the_baseline_for_node_degree_is_taken_just_before_the_fault(degrees, ex
 
 
 @pytest.mark.parametrize(("other_ends", "expected"), [(14, VIOLATED), (17, VIOLATED), (None, HELD)])
-def test_a_fault_that_is_over_does_not_lower_the_baseline(other_ends, expected):
+def test_earlier_fault_that_has_ended_does_not_lower_the_node_degree_baseline(other_ends, expected):
     assert after_hit(star({0: 4, 10.2: 2}).step("other", "link", 10, other_ends), RECOVERS) is expected
 
 

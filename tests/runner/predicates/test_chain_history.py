@@ -80,7 +80,7 @@ def pruned_at(*nodes):
         (pruned_at("n1", "n2", "n3"), True, UNKNOWN),
     ],
 )
-def test_a_prefix_is_intact_only_if_an_old_block_was_read_again(block, by_height, expected):
+def test_prefix_intact_predicate_holds_only_if_a_pre_fault_block_was_read_again(block, by_height, expected):
     chains = PolledChains(block, by_height=by_height, expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit", start=3.2, end=6.2)
     assert result(chains.run(20), "prefix_intact", since=6.2, phase="after") is expected

@@ -84,7 +84,7 @@ def test_a_failed_call_does_not_hide_a_counterexample_at_another_node():
     assert always(per_node(lambda f: False if f["pool"] == 9 else None), {"pool": 9}).verdict == "violated"
 
 
-def test_custom_predicate_honours_target_selectors_and_share():
+def test_custom_predicate_honours_node_selectors_and_the_required_node_count():
     for fields in ({"share": "most"}, {"but": "n2"}):
         assert always(per_node(lambda facts: facts["pool"] < 5, **fields), {"pool": 9}).verdict == "held"
 

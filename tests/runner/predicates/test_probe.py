@@ -32,7 +32,7 @@ def test_probe_key_depends_on_content_not_on_field_order():
     assert one.key.startswith("api-")
 
 
-def test_latest_response_applies_only_from_its_arrival_time():
+def test_probe_response_affects_only_samples_taken_after_it_arrives():
     journal = add_replies(network(), 6.0, 9.0).probe(API, 10.2, 10.0, False, {"status": 503})
     assert found(journal, PROBE, at=10.1).answer is HELD
     assert found(journal, PROBE, at=10.6).answer is VIOLATED
@@ -91,7 +91,7 @@ def answer(journal, expectation):
     return one.verdict, one.reason
 
 
-def test_window_holds_only_if_the_probe_responds():
+def test_expectation_is_unknown_if_its_probe_never_responds():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
     assert answer(add_replies(network(), 5.0, 20.0), after)[0] == "held"
     verdict, reason = answer(network(), after)

@@ -150,7 +150,7 @@ def test_never_back_predicate_is_violated_by_a_rollback_at_a_restart_before_the_
 
 
 @pytest.mark.parametrize(("halts_at", "expected"), [(30, HELD), (15, VIOLATED)])
-def test_a_checkpoint_numbered_by_epoch_is_compared_with_slots_by_its_hash(halts_at, expected):
+def test_epoch_checkpoint_is_matched_to_a_slot_by_block_hash(halts_at, expected):
     def facts(t, node):
         slot, epoch = 100 + int(t), 23 + int(min(t, halts_at)) // 4
         return {"head": [slot, f"root{slot}"], "finalized": [epoch, f"root{4 * epoch}"]}

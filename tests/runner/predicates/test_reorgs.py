@@ -15,9 +15,7 @@ def reported(heights):
 
 
 @pytest.mark.parametrize(("resumes_at", "since", "most"), [(11, 0, 0), (20, 0, 9), (20, 10, 0)])
-def test_height_jump_beyond_the_recent_blocks_raises_the_upper_bound_of_the_reorg_depth(
-    resumes_at, since, most
-):
+def test_unobserved_heights_raise_the_upper_bound_of_the_reorg_depth(resumes_at, since, most):
     reorgs = reported([*range(5, 10), *range(resumes_at, resumes_at + 20)])
     assert reorgs.depth("n1", since, 24, 1)[:2] == (0, most)
 

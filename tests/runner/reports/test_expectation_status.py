@@ -26,7 +26,7 @@ def test_waiting_notice_names_the_unmet_condition_and_the_nodes():
     assert met.startswith("after split is met so far")
 
 
-def test_status_announces_a_relapse_without_first_announcing_that_the_expectation_held():
+def test_status_announces_a_relapse_during_recovery_and_never_reports_the_expectation_as_held():
     lines = notices(RECOVERS, lambda t: t > 27)
     assert lines[1].startswith("after split is no longer met: n3")
     assert not any("held" in line for line in lines)

@@ -32,7 +32,7 @@ def test_plot_shows_every_trial_including_those_that_never_recovered():
     assert "Sampling interval: 0.5 s" in note
 
 
-def test_plot_uses_the_label_never_for_unrecovered_trials_if_their_deadlines_differ():
+def test_plot_labels_unrecovered_trials_as_never_if_their_deadlines_differ():
     words = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
     assert "never" in words
 

@@ -27,7 +27,7 @@ def lagging():
     )
 
 
-def test_violations_are_in_order_of_time_with_the_fact_that_failed_and_its_bound():
+def test_violations_are_sorted_by_time_and_show_the_failed_fact_and_its_bound():
     late, early = expect("always", "synced", "lag <= 9"), expect("always", {"agree": "head"}, name="heads")
     _, data, _ = report(lagging(), late, early)
     first, second = data["violations"]

@@ -15,7 +15,7 @@ def problem_messages(nodes, more=""):
     return [p.message for p in loaded(nodes, more).problems]
 
 
-def test_find_accepts_a_template_with_the_node_name():
+def test_node_lookup_settings_accept_a_node_name_placeholder():
     group = "{count: 3, find: {pidfile: /run/$name.pid}, ports: {rpc: 80}, log: $name.log, run: [go, $index]}"
     scenario = loaded(group).scenario
     (parsed_group,) = scenario.network.groups

@@ -309,7 +309,9 @@ def test_network_option_replaces_the_scenario_network(tmp_path):
     ]
 
 
-def test_bugs_path_is_relative_to_the_file_or_to_the_cwd_when_overridden(tmp_path, monkeypatch):
+def test_bug_folder_is_relative_to_the_scenario_file_or_to_the_cwd_if_set_on_the_command_line(
+    tmp_path, monkeypatch
+):
     (tmp_path / "here").mkdir()
     (tmp_path / "file" / "mine").mkdir(parents=True)
     main = tmp_path / "file" / "x.yaml"

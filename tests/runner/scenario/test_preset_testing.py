@@ -15,7 +15,7 @@ PRESETS = {
 
 
 @pytest.mark.parametrize("name", PRESETS)
-def test_only_presets_tested_live_name_a_program_and_its_version(name):
+def test_preset_names_a_program_version_only_if_it_was_tested_against_the_real_program(name):
     preset = PRESETS[name]
     if preset.tried == "live":
         assert re.search(r"[A-Za-z] v?\d+\.\d+", preset.ran_against), "add 'ran_against: PROGRAM VERSION'"

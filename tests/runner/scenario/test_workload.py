@@ -182,7 +182,7 @@ def with_value(path, value):
     ("written", "place", "text"),
     [("$word", (), "$word"), ("'a[0].b == v$number'", ("a", 0, "b"), "v$number"), ("$key=1", (), "$key=1")],
 )
-def test_find_value_is_parsed_into_a_json_path_and_the_expected_text(written, place, text):
+def test_expected_read_back_value_is_parsed_into_a_json_path_and_text(written, place, text):
     value = loads(with_value("/$key", written))[0].find.value
     assert (value.json_path, value.text) == (place, text)
 

@@ -48,7 +48,7 @@ def user(tmp_path, monkeypatch, capsys):
     return instance
 
 
-def test_a_slower_release_is_refused_on_every_retry(user):
+def test_gate_refuses_a_release_slower_than_the_baseline_on_every_retry(user):
     assert (user("gate", "g.yaml", "--baseline", "last"), user.status("slower")) == (0, "not applicable")
     first = user.folder
     assert "NOT compared" in (first / "summary.md").read_text()
@@ -82,7 +82,7 @@ def test_a_baseline_that_cannot_be_compared_blocks_the_launch(user, file, old, n
     assert user("gate", "g.yaml", "--baseline", "none") == 0
 
 
-def test_a_gate_json_without_its_trial_folders_can_serve_as_the_last_baseline(user, tmp_path):
+def test_gate_result_file_can_serve_as_the_baseline_without_its_trial_folders(user, tmp_path):
     user("gate", "g.yaml")
     kept = tmp_path / "cache" / "20200101-000000-g"
     kept.mkdir(parents=True)
@@ -94,7 +94,7 @@ def test_a_gate_json_without_its_trial_folders_can_serve_as_the_last_baseline(us
 
 
 @pytest.mark.parametrize("name", ["node", "node.toml", "s.yaml"])
-def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
+def test_gate_refuses_to_resume_if_its_inputs_have_changed(user, name):
     assert user("gate", "g.yaml", trials=["held", "interrupted"]) == 4
     user.project.toggle(name)
     assert (user("gate", user.folder), name in user.output) == (2, True)

@@ -49,7 +49,7 @@ def test_violated_never_predicate_fails_the_gate_regardless_of_counts():
     assert "a 9" in found.reasons[0]
 
 
-def test_gate_with_a_never_predicate_passes_only_after_all_trials():
+def test_gate_with_a_never_rule_runs_all_trials_before_it_passes():
     """Enough trials have held, but the next one could still violate the predicate."""
     definition = gate(("a", 10), held="1/2", never=("no_conflict",))
     assert decide(definition, results("a", "+" * 9)).answer == "cannot tell"
@@ -78,7 +78,7 @@ def test_series_with_only_inconclusive_trials_is_abandoned():
     assert [t.series for t in still(definition, done)] == ["b"]
 
 
-def test_unhealthy_network_at_trial_start_counts_against_the_previous_trial():
+def test_gate_fails_if_a_held_trial_leaves_the_network_unhealthy():
     held, unhealthy = results("a", "+"), results("a", "?", first=2, unhealthy=True)
     definition = gate(("a", 2))
     assert decide(definition, [replace(held[0], left_unhealthy=True), *unhealthy]).answer == "do not launch"

@@ -34,7 +34,7 @@ def test_pre_fault_blocks_are_reread_repeatedly_if_the_scenario_expects_an_intac
     assert [6, "main6"] in chains.reported("n1", "confirmed", 28)
 
 
-def test_an_unchanged_tip_is_journalled_and_confirmed_again_after_a_node_restart():
+def test_chain_tip_is_journalled_again_after_a_node_restart_even_if_unchanged():
     chains = PolledChains(tip=lambda node, t: 4, by_height=False).run(3)
     chains.write("started", node="n1", why="restart")
     assert chains.run(3.5).events[-1]["nodes"] == {

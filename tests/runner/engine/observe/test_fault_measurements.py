@@ -277,7 +277,9 @@ def test_failed_process_check_is_journalled():
 @pytest.mark.parametrize(
     ("arrives_s", "took_s", "moved"), [(9, 0.01, [("n1", "n2")]), (9, 0.2, []), (6, 0.01, [])]
 )
-def test_a_datagram_disproves_a_cut_unless_it_was_in_flight_or_read_after_the_heal(arrives_s, took_s, moved):
+def test_datagram_that_crosses_a_cut_disproves_it_unless_in_flight_or_read_after_the_heal(
+    arrives_s, took_s, moved
+):
     run = Run(step("split", "cut", {"between": ["n1", "n2"]}, "5s", "5s"))
     run.fleet.more = {"datagrams": [["n1", "n2", "1>2 udp", 7]]}
     run.play(arrives_s)
@@ -287,7 +289,7 @@ def test_a_datagram_disproves_a_cut_unless_it_was_in_flight_or_read_after_the_he
 
 
 @pytest.mark.parametrize(("length", "ends_at"), [("500ms", None), ("60s", 1.2), ("60s", 5.0), ("4s", None)])
-def test_paths_through_nat_are_checked_once_however_soon_a_partition_ends(length, ends_at):
+def test_nat_bypass_check_runs_exactly_once_even_if_the_partition_ends_early(length, ends_at):
     run = Run(step("apart", "isolate", "n1", "1s", length))
     run.fleet.several = True
     run.fleet.more = {"udp_unidentified": [["n1", "out", 9, 9, "aa", 1], ["n2", "in", 9, 9, "bb", 1]]}

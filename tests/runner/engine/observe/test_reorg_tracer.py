@@ -52,7 +52,7 @@ def traced_depth(samples, chain):
     ],
     ids=["same height", "shorter chain", "longer chain"],
 )
-def test_ancestor_search_skips_a_block_that_was_first_read_after_the_replaced_block(reorg, block_5, bounds):
+def test_ancestor_search_ignores_a_block_that_may_have_been_read_after_the_reorg(reorg, block_5, bounds):
     # The node skips height 6, so the block that is read there later may be on the new chain already.
     before = [
         ((4, "b4"), []),

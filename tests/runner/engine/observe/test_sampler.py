@@ -54,7 +54,7 @@ def test_only_changes_are_written_between_key_frames(sampler):
     assert again["nodes"]["n2"]["facts"]["height"] == 5
 
 
-def test_clock_error_is_node_time_minus_real_time_at_the_response(sampler):
+def test_clock_error_fact_is_the_node_time_minus_the_real_time_of_the_response(sampler):
     out = take(sampler, sample({"n1": status(1, clock=100.5)}))
     assert out["nodes"]["n1"]["facts"]["clock_error"] == 1.5
 
@@ -248,7 +248,7 @@ def test_block_queried_by_height_is_recorded_but_never_lowers_the_head():
     )
 
 
-def test_head_is_cleared_when_the_nodes_height_drops_below_it():
+def test_head_fact_is_cleared_when_the_node_reports_a_lower_height():
     sampler = about_heights()
     take(sampler, block(30, "a", 32))
     assert take(sampler, sample_of([True], n1={"height": 5}))["nodes"]["n1"]["facts"] == {
@@ -257,7 +257,7 @@ def test_head_is_cleared_when_the_nodes_height_drops_below_it():
     }
 
 
-def test_hash_that_changes_back_is_journalled_again():
+def test_block_hash_is_journalled_again_when_it_reverts_to_an_earlier_value():
     sampler = about_heights()
     reported = [take(sampler, block(30, digest, 30))["nodes"]["n1"]["points"]["head"] for digest in "aba"]
     assert reported == [[[30, "a"]], [[30, "b"]], [[30, "a"]]]
@@ -386,7 +386,7 @@ def test_oversized_or_rate_limited_response_leaves_responsiveness_unknown(ask, l
     assert limit in entry["why"]
 
 
-def test_a_missing_fact_quotes_only_the_error_of_its_own_query():
+def test_reason_for_a_missing_fact_quotes_only_the_error_of_the_query_that_provides_it():
     entry = take(node_queries(STATUS, PEERS), sample_of([True, "timeout"], n1={"leader": "a"}))["nodes"]["n1"]
     events = journals.Journal(journals.World(["n1"]), 12).events()
     events = [{**e, "nodes": {"n1": entry}} if e["event"] == "sample" else e for e in events]

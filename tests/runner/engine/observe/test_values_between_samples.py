@@ -159,7 +159,7 @@ def test_agree_predicate_holds_if_a_block_replay_repairs_the_hash_mismatch():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4 and now < 8)) == "held"
 
 
-def test_agree_predicate_is_unknown_after_a_shallow_reorg_if_an_older_mismatch_is_no_longer_listed():
+def test_agreement_is_unknown_after_a_reorg_if_the_node_stops_reporting_an_older_mismatched_block():
     hashes = state(lambda h, now: h == 2, lambda h, now: h == 14 and now >= 15)
     assert compared(range(17), hashes) == "unknown"
 

@@ -164,7 +164,9 @@ LIMIT_SAMPLES = {
         pytest.param({20: None, 22: 4, 24: None}, {23: 4, 25: None}, None, id="gap-not-sampled"),
     ],
 )
-def test_heal_of_a_limit_is_judged_when_the_model_first_allows_more(kind, modeled, measured, healed):
+def test_heal_of_a_resource_limit_is_checked_when_the_planned_limit_is_first_relaxed(
+    kind, modeled, measured, healed
+):
     """A limit of 4 ends at 20 s. Both tables give the node's later limits by time."""
     journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
     for t, limit in {10: 4, **modeled}.items():
@@ -246,7 +248,7 @@ def test_disk_heal_requires_a_removed_kernel_limit_and_restored_throughput():
     assert fault(starved((7.0, FAST), (12.0, gone), (20.5, FAST), disk_bytes_s=MIB))[0].effective is False
 
 
-def test_stricter_of_two_disk_limits_is_healed_when_throughput_reaches_the_remaining_limit():
+def test_disk_limit_counts_as_healed_when_throughput_reaches_a_weaker_limit_that_is_still_active():
     journal = starved((7.0, FAST), (12.0, SLOW), disk_bytes_s=MIB)
     journal.model(20.0, {"limits": {"n1": {"disk_bytes_s": 4 * MIB // 3}}})
     journal.add("usage_check", 20.5, nodes={"n1": {"at": 20.5, **disk(True, bytes_s=int(1.3 * MIB))}})

@@ -44,7 +44,7 @@ def test_udp_flow_that_bypasses_a_partition_is_distinguished_from_external_traff
     assert is_bypassed(udp(flows, fields)) == expected
 
 
-def test_idle_udp_flow_is_a_bypass_unless_it_uses_a_known_address_that_the_partition_blocks():
+def test_idle_udp_flow_bypasses_a_partition_unless_it_uses_a_blocked_address():
     assert is_bypassed(udp(PEERS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}), is_active=False)
@@ -85,7 +85,7 @@ def test_byte_counts_distinguish_a_tcp_bypass_from_external_peers(client, server
     assert not is_bypassed(replies)
 
 
-def test_tcp_flow_is_a_bypass_if_the_nodes_use_no_known_address_or_the_client_ports_match():
+def test_tcp_flow_bypasses_a_partition_if_no_known_address_is_in_use_or_the_client_ports_match():
     other = [(600, 1100), (950, 2300), (1400, 3050)]
     assert is_bypassed(tcp(BUSY, other, {}, (50000, 60000)))
     assert is_bypassed(tcp(BUSY, other, OTHER_TCP, (50000, 50000)))
@@ -103,7 +103,7 @@ def test_flow_that_appears_during_the_partition_is_a_bypass():
     assert is_bypassed([KNOWN_UDP, *udp(PEERS, KNOWN_UDP)])
 
 
-def test_closed_connection_to_an_unknown_address_is_a_bypass_unless_known_addresses_are_in_use():
+def test_closed_connection_to_an_unknown_address_counts_as_a_bypass_unless_peers_use_known_addresses():
     unknown, same_side, across = ["b", None, 80], ["b", "c", 80], ["b", "a", 80]
     assert is_bypassed([{"closed": [unknown, same_side]}], unlisted="a")
     assert not is_bypassed([{"closed": [unknown]}])

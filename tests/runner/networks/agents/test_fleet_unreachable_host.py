@@ -65,7 +65,7 @@ def test_requests_skip_an_unreachable_host_unless_they_need_all_hosts(fleet, hos
     assert error.value.kind == "away"
 
 
-def test_height_is_sent_only_to_the_host_that_runs_the_query(fleet, hosts):
+def test_block_height_to_query_is_sent_only_to_the_host_that_runs_the_query(fleet, hosts):
     fetch = [{"key": "n1 hash", "node": "n1", "port": 1}, {"key": "n2 hash", "node": "n2", "port": 1}]
     fleet.request("observe", fetch=[*fetch, {"node": "n2", "port": 2}], every=1)
     fleet.request("heights", of={"n1 hash": 7, "n2 hash": 8, "n2": 9})
@@ -82,7 +82,7 @@ def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, emitted
     assert [e["key"] for e in emitted if e["event"] == "began"] == ["cut"]
 
 
-def test_fleet_is_reported_gone_only_when_its_last_host_is_gone(fleet, hosts, emitted):
+def test_fleet_reports_the_loss_of_its_agents_only_after_the_last_host_is_lost(fleet, hosts, emitted):
     for host in hosts:
         host.lose()
         host.emit({"event": "gone", "why": "its lease is over", "healed": True})

@@ -31,7 +31,7 @@ def test_stalled_sender_does_not_count_as_heartbeat_loss():
     assert heartbeats.sending("east", 3.0, 9.0) == []
 
 
-def test_cut_during_a_sender_stall_is_dated_to_the_next_heartbeat_sent():
+def test_cut_during_a_sender_stall_gets_the_timestamp_of_the_next_heartbeat_sent():
     heartbeats = Heartbeats()
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.1))
@@ -39,7 +39,7 @@ def test_cut_during_a_sender_stall_is_dated_to_the_next_heartbeat_sent():
     assert transitions(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
 
 
-def test_loss_is_dated_by_the_receiver_if_the_pair_has_had_no_heartbeat_yet():
+def test_heartbeat_loss_uses_the_receivers_timestamp_if_no_heartbeat_ever_arrived():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 1.0)
     heartbeats.beat("east", beat(False, None, at=2.25))

@@ -71,7 +71,9 @@ def events(emitted, count):
     return [emitted.get(timeout=10) for _ in range(count)]
 
 
-def test_hello_carries_the_run_owner_and_last_seen_sequence_number(relay, daemon, emitted):
+def test_hello_request_includes_the_run_id_the_owner_and_the_last_seen_sequence_number(
+    relay, daemon, emitted
+):
     assert [e["key"] for e in events(emitted, 2)] == ["a", "b"]
     assert daemon.heard[0]["do"] == "hello"
     assert (daemon.heard[0]["run"], daemon.heard[0]["owner"], daemon.heard[0]["seen"]) == ("r", "o", 0)

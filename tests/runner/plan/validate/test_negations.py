@@ -30,7 +30,7 @@ expect: [{{during: alone, that: {that}}}]
         ("{not: {log: panic}}", 0),
     ],
 )
-def test_validation_warns_about_a_negated_condition_on_several_nodes_without_a_share(that, count):
+def test_validation_warns_about_a_negated_condition_on_several_nodes_without_a_node_count(that, count):
     scenario = load(TEXT.format(that=that)).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
     warnings = list(negation_warnings(plan))
