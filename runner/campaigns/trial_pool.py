@@ -129,7 +129,7 @@ class TrialPool:
     def cancel(self, why: str) -> None:
         """Heal and end the running trials, and wait for them. Raises DirectoryError.
 
-        ``why`` is kept as the reason that no further trial may start.
+        If trials are running and the pool is not yet stopped, ``why`` becomes the reason for its stop.
         """
         if self.is_busy and not self.processes.stopped:
             self.processes.stop(why)

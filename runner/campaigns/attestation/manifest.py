@@ -232,7 +232,7 @@ def is_intact(file: Path) -> bool:
     """Return whether the file's current content matches the manifest of its run or gate."""
     file = file.absolute()
     # Try the file's own folder, then the one two levels higher: the gate's, if the file is in trials/RUN/.
-    for folder in file.parents[:1] + file.parents[2:3]:
+    for folder in (*file.parents[:1], *file.parents[2:3]):
         with suppress(ManifestError, KeyError):
             manifest, _ = read(folder)
             recorded_hash = manifest.files[file.relative_to(folder).as_posix()]

@@ -195,8 +195,8 @@ class DnsMeasurement(Measurement):
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Query the hostnames that will be blocked, as a baseline.
 
-        ``room_s`` is the time in seconds until the next fault change. If it is too short for a query, there
-        is no baseline.
+        ``room_s`` is the time available for measuring before the next fault change. If it is too short for a
+        query, there is no baseline.
         """
         if room_s > MIN_QUERY_TIMEOUT_S:
             for occurrence in occurrences:

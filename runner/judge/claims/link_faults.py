@@ -330,7 +330,7 @@ class LinkMeasurement(Measurement):
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Measure the links that these fault occurrences will change, as a baseline.
 
-        ``room_s`` is the time in seconds until the next fault change.
+        ``room_s`` is the time available for measuring before the next fault change.
         """
         pairs: dict[Pair, LinkCondition] = {}
         for occurrence in occurrences:
