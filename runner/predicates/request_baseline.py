@@ -45,13 +45,15 @@ class ExpectedService:
     """The baseline, weighted to have the same mix of nodes as the requests that are compared with it.
 
     Nodes can differ: a replica refuses all writes, and a distant node is slow. One more request to such a
-    node must not look like a decline. Only the ratios of the counts have a meaning.
+    node must not look like a decline. Only the ratios of weighted counts have a meaning.
     """
 
     outcomes: Tally = field(default_factory=Tally)
     """Weighted by each node's recent requests, for the success rate."""
     latencies: Tally = field(default_factory=Tally)
     """Weighted by each node's recent acknowledgements, for the latency."""
+    unweighted: Tally = field(default_factory=Tally)
+    """The baseline as it was measured, for messages."""
 
 
 def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> ExpectedService | None:
@@ -76,7 +78,9 @@ def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) ->
         rank=lambda requests: requests.median_ms or 0.0,
         size=lambda requests: requests.acknowledged,
     )
-    return ExpectedService(outcomes, latencies if responding else baseline.requests)
+    return ExpectedService(
+        outcomes, latencies if responding else baseline.requests, unweighted=baseline.requests
+    )
 
 
 def _paired_total(

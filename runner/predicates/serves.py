@@ -45,6 +45,7 @@ _ROUNDING_TOLERANCE = 1e-9
 """Keeps floating-point error from failing a success rate that is met exactly."""
 SILENT_S = 3.0
 """The longest time without a report from a running workload."""
+CHECK_FAILOVER = "only other nodes accepted requests; to check that a replica takes over, expect 'available'"
 MORE_CPU = "use a host with more free CPU, lower the 'rate', or set 'latency' to a duration"
 
 
@@ -183,7 +184,9 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if measured.due >= MIN_REQUESTS and measured.acknowledged:
             return load.baselines[key]
         if measured.due >= MIN_REQUESTS:
-            return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", CHECK_SEND)
+            others_served = any(load.streams[node].acknowledged for node in load.streams.keys() - recipients)
+            remedy = CHECK_FAILOVER if others_served else CHECK_SEND
+            return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", remedy)
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
@@ -202,8 +205,9 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
         if median_ms is not None:
             text += f", p50 latency {_ms(median_ms)}"
-        if expected.outcomes.due:
-            text += f" (before the faults: {in_percent(usual_rate)}, {_ms(usual_ms or 0.0)})"
+        before = expected.unweighted
+        if before.due:
+            text += f" (before the faults: {in_percent(before.success_rate)}, {_ms(before.median_ms or 0.0)})"
         if recent.acknowledged >= required_acks and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
         if recent.acknowledged + recent.missed >= required_acks and recent.missed:

@@ -3,6 +3,7 @@
 import pytest
 
 from runner.judge.judge import judge
+from runner.predicates.serves import CHECK_FAILOVER
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.journals import chain as facts_of_chain
 from tests.builders.workload_events import Load
@@ -358,6 +359,19 @@ def test_serves_predicate_waits_for_a_request_to_every_node_if_only_some_accept_
     load = Load(list(nodes), until=38.0, rate=25.0, answer=answer)
     [found] = run(load, expect("during", "serves", of="split", within="4s"), journal=journal).values()
     assert found.verdict == "held", found.reason
+
+
+def test_serves_predicate_suggests_available_if_the_only_node_that_accepted_writes_is_killed():
+    journal = Journal(World(list(N)), until=40.0).kill(15.0, 25.0, ["n1"])
+    primary_with_replicas(lambda due: None if 15 <= due < 25 else "n1", rate=10.0).write(journal)
+    verdict = judge(scenario(expect("always", "serves")), journal.events())
+    assert (verdict.exit_code, CHECK_FAILOVER in str(verdict)) == (3, True)
+
+
+def test_serves_violation_quotes_the_measured_baseline_whatever_the_recent_mix_of_nodes():
+    load = primary_with_replicas(lambda due: "n1" if due < 15 else None, rate=10.0)
+    verdict, reason = always(load, "serves")
+    assert (verdict, "before the faults: 34%" in reason) == ("violated", True), reason
 
 
 def test_serves_predicate_reports_a_missing_pre_fault_baseline():
