@@ -185,7 +185,10 @@ class ScheduleQueue:
         return schedule
 
     def _postponed(self) -> set[int]:
-        """Return the destructive default templates that must wait until more of the budget is spent."""
+        """Return the indexes of the default faults that must wait until more of the budget is spent.
+
+        These faults can destroy data: a full disk, a disk wipe and a power loss.
+        """
         spent = self._budget.spent(self._used)
         labels = [label for label, threshold in HAZARDS_FROM.items() if spent < threshold]
         power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()

@@ -266,7 +266,8 @@ class ClockMeasurement(Measurement):
     def begun(self, phase: Phase) -> None:
         """Schedule measurements near the start and the end of the phase.
 
-        The first is needed because nodes started in the phase do not report their clock offset.
+        A node that starts during the phase does not report its clock offset by itself, so it must be
+        measured. ``phase.present`` holds the phase's fault occurrences.
         ``look`` schedules a job that runs even if the next phase has just started.
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))

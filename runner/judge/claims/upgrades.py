@@ -50,7 +50,8 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         for item in _wrong_starts(index, occurrence, node, versions[node], (t, end))
     ]
     # A node that another fault keeps down is exempt, provided that some other node was upgraded.
-    unreported = [node for node in nodes if node not in upgraded and not (upgraded and node in down)]
+    exempt = down if upgraded else []
+    not_upgraded = [node for node in nodes if node not in upgraded and node not in exempt]
     # A node that already ran the version at the interval's start needs no new processes.
     process_checks = {
         node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start
@@ -77,12 +78,12 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     overlap_reason = next(filter(None, overlap_reasons.values()), "")
     unverified_reason = unverified_reasons[0] if unverified_reasons else ""
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(unreported or unverified_reasons) or not nodes),
+        three_valued(disproved=disproved, unverified=bool(not_upgraded or unverified_reasons) or not nodes),
         healed,
         max(upgraded.values(), default=None),
         healed_at,
         tuple(evidence),
-        overlap_reason or _unreported_reason(unreported, versions) or unverified_reason,
+        overlap_reason or _unreported_reason(not_upgraded, versions) or unverified_reason,
         heal_problem,
         REMEDY if overlap_reason else "",
     )
